@@ -19,7 +19,7 @@ delete process.env.FORCE_COLOR;
 delete process.env.UV_THREADPOOL_SIZE;
 // For the plain gRPC clients of tests. The proxy itself stays set, because compilers may need it to fetch packages.
 process.env.no_grpc_proxy = 'localhost,127.0.0.1,127.0.0.0/8,::1';
-// Roles refuse a data folder that its group can write.
+// Roles refuse a data directory that its group can write.
 process.umask(0o022);
 
 /**

@@ -300,8 +300,8 @@ export class Core {
         return;
       case 'reply-tip': {
         const isIncomplete = this.gate !== undefined && message.message.id === PROBE.id;
-        const tip = isIncomplete ? { ...message.message, isIncomplete } : message.message;
-        return learners.reply(message.to, tip, position);
+        const readIndex = isIncomplete ? { ...message.message, isIncomplete } : message.message;
+        return learners.reply(message.to, readIndex, position);
       }
       case 'reply-inherit':
         return this.calls.settle(message.to, { kind: 'inherited', isStored: message.isStored });

@@ -174,10 +174,10 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
   }
 
   /** A heartbeat says nothing of the acceptor's state, so it waits for no sync. While none comes, the acceptor sends its own. */
-  #echo(pulse: number): void {
+  #echo(heartbeat: number): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#ports.clock.after(1.5 * this.#ports.timing.tickMs, () => this.#echo(0));
-    if (this.#stream.unsentBytes === 0) this.#stream.send(encodePulse(pulse));
+    if (this.#stream.unsentBytes === 0) this.#stream.send(encodePulse(heartbeat));
   }
 
   #close(): void {

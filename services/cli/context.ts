@@ -1,4 +1,5 @@
 /** What all commands share. */
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
 import { readTls } from '../../shared/client/addresses.ts';
@@ -27,8 +28,6 @@ export interface Context extends Reach {
   readonly json: boolean;
 }
 
-const TIMEOUT_MS = 5_000;
-
 export async function contextOf(options: CommonOptions, io: Io): Promise<Context> {
   const endpoints = await findEndpoints(options, io, timeoutOf(options));
   const tls = tlsOf(options, io.env) ?? operate(endpoints, givenSecret(options, io.env));
@@ -43,7 +42,7 @@ export async function contextOf(options: CommonOptions, io: Io): Promise<Context
 
 /** Milliseconds. */
 export function timeoutOf({ timeout }: Pick<CommonOptions, 'timeout'>): number {
-  return timeout === undefined ? TIMEOUT_MS : 1_000 * parseNumber(timeout, '--timeout', 1, 86_400);
+  return timeout === undefined ? DEFAULT_TIMING.callMs : 1_000 * parseNumber(timeout, '--timeout', 1, 86_400);
 }
 
 /** The files of flags, or else of the variables that the roles have, too. */

@@ -70,7 +70,7 @@ function group(name: string, endpoints: Endpoints): Named[] | undefined {
 }
 
 /**
- * The places under the ids that their members have `told`. A silent one keeps the id of its position, unless another member has that id:
+ * The places under the ids that their members have `told`. An unreachable one keeps the id of its position, unless another member has that id:
  * then it gets the lowest id that is free in its role.
  */
 export function withIds(places: readonly Place[], told: readonly (number | undefined)[]): Place[] {

@@ -59,7 +59,7 @@ export function changeCommands(program: Command, quorum: Command, add: Add, spea
   );
   changing(
     'add',
-    add(acceptor, 'add <id...>', 'Make further acceptors members. Start them first, with empty data folders.', [
+    add(acceptor, 'add <id...>', 'Make further acceptors members. Start them first, with empty data directories.', [
       'synodctl acceptor add 4 --address host-4:7101 --quorum sizes:3,2',
       'synodctl acceptor add 4=host-4:7101 5=host-5:7101',
     ]),

@@ -1,12 +1,12 @@
 /**
- * The certificates of a local cluster with TLS. They are in its data folder, `tls`, and are made and renewed when it
+ * The certificates of a local cluster with TLS. They are in its data directory, `tls`, and are made and renewed when it
  * starts.
  */
 import { createPrivateKey } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { AUTHORITY, authorityIn, fileOf, replace, revokedBy, writeNew } from '../../shared/ops/cert/folder.ts';
-import { certificatesIn, factsOf } from '../../shared/ops/cert/read.ts';
+import { certificatesIn, factsOf, DAY_MS } from '../../shared/ops/cert/read.ts';
 import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
@@ -19,7 +19,7 @@ const PEOPLE = ['operator/admin', 'client/app', 'reader/prometheus'] as const;
 export type Person = (typeof PEOPLE)[number];
 
 /** Certificates that expire sooner are renewed. Milliseconds. */
-const LEFT_MS_MIN = 60 * 86_400_000;
+const LEFT_MS_MIN = 60 * DAY_MS;
 
 /**
  * Makes what is missing, damaged, or expires soon, for these members and for people. Only that needs the authority's

@@ -44,7 +44,7 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly believesLearners?: boolean;
   /** Allow injected faults at every role (`synodctl fault`). Default false. */
   readonly faults?: boolean;
-  /** Certificates for members and people, in the data folder. Default false: members share a secret. */
+  /** Certificates for members and people, in the data directory. Default false: members share a secret. */
   readonly tls?: boolean;
   /** Environment added to that of every role. */
   readonly env?: Readonly<Record<string, string>>;
@@ -173,7 +173,7 @@ class Supervisor implements Cluster {
   readonly #launcher: Launcher<RoleProcess>;
   readonly #acceptors: AcceptorFollower;
   readonly #say: (line: string) => void;
-  /** Of the data folder at the start. */
+  /** Of the data directory at the start. */
   readonly #inode: string | undefined;
   #reportRefusal: (why: string) => void = () => undefined;
   #isStarted = false;

@@ -1,5 +1,5 @@
 /**
- * The data folder of a local cluster: whose it is, and that only one supervisor uses it.
+ * The data directory of a local cluster: whose it is, and that only one supervisor uses it.
  *
  *   cluster.json     the cluster's id and what must not change with it
  *   secret           what its members show one another

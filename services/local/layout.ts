@@ -37,7 +37,7 @@ export interface Member {
   readonly http: string;
   /** Where a learner serves clients of etcd: `127.0.0.1:2379`. */
   readonly etcd: string | undefined;
-  /** Its data folder; proposers have none. */
+  /** Its data directory; proposers have none. */
   readonly data: string | undefined;
 }
 

@@ -74,7 +74,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   say('Stopping …');
   await served?.stop();
   await cluster.stop().catch((error: unknown) => {
-    standardError().write(`The members are stopped, but the data folder was not released: ${messageOf(error)}\n`);
+    standardError().write(`The members are stopped, but the data directory was not released: ${messageOf(error)}\n`);
   });
   say(refusal === undefined ? 'Stopped. The data is kept.' : 'Stopped.');
   process.exit(refusal === undefined ? EXIT.ok : EXIT.failed);

@@ -48,7 +48,7 @@ const LOOKED_AT_MAX = 20_000;
 
 export class History {
   readonly #options: HistoryOptions;
-  /** A ring: each record is at its number, modulo the number of places. */
+  /** A ring: each record is at its number, modulo the capacity. */
   readonly #ring: (Kept | undefined)[];
   /** At the same place, the beginning of the entry, which contains the id. */
   readonly #heads: Uint8Array;

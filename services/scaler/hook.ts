@@ -6,6 +6,7 @@ import { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { sleep } from '../../shared/base/retry.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { Certificates } from '../../shared/rpc/tls/certificates.ts';
 import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
 import { shakeHands } from '../../shared/rpc/tls/handshake.ts';
@@ -14,7 +15,6 @@ import type { Clock } from '../../shared/base/clock.ts';
 
 /** How long questions may fail in a row. Long enough for the scaler's pod to move to another node. Milliseconds. */
 const UNKNOWN_MS = 30_000;
-const CONNECT_MS = 5_000;
 /** A failure counts for at most so long: after a question that hung, the scaler still needs its time to restart. Milliseconds. */
 const FAILURE_MS_MAX = 5_000;
 /** After so long a silence, TCP checks whether the scaler's node is still there. Milliseconds. */
@@ -78,7 +78,9 @@ async function ask(asking: Asking, clock: Clock): Promise<{ status: number | und
   const socket = new Socket();
   try {
     const connected = new Promise<Socket>((resolve, reject) => {
-      cancel = clock.after(CONNECT_MS, () => reject(new Error(`no connection within ${String(CONNECT_MS)} ms`)));
+      cancel = clock.after(DEFAULT_TIMING.callMs, () =>
+        reject(new Error(`no connection within ${String(DEFAULT_TIMING.callMs)} ms`)),
+      );
       socket.on('error', reject).connect({ host, port: Number(port) }, () => {
         socket.setKeepAlive(true, KEEPALIVE_MS);
         secure(socket).then(resolve, reject);

@@ -74,8 +74,8 @@ export function mayStop(id: number, pods: Pods, view: View, { stopping, adding }
   if (adding.includes(id) || joining(view).includes(id)) return { kind: 'stay', why: 'a change under way adds it' };
   const own = standings.find(({ acceptor }) => acceptor === id);
   const named = [...present.members, ...(previous?.members ?? [])].filter(({ acceptor }) => acceptor === id);
-  const isSpare = named.every(({ disk }) => own !== undefined && own.disk !== disk);
-  if (isSpare) return { kind: 'go' };
+  const isStandby = named.every(({ disk }) => own !== undefined && own.disk !== disk);
+  if (isStandby) return { kind: 'go' };
   if (!hasQuorum(view)) return { kind: 'unknown', why: `no quorum of configuration ${present.number} answers` };
   if (leaving(pods, present).includes(id)) return { kind: 'stay', why: 'it is to be removed, and is still a member' };
   const unsettled = standings.find(

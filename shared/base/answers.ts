@@ -18,7 +18,7 @@ export function whenAnswersFit({ answers, scheduler }: Answering, client: string
   scheduler.do('client', client, () => {
     if (!answers.isFull) return work();
     answers.take(client, Math.min(ANSWER_BYTES, answers.max / 8), (permit) => {
-      // Not within the work that has made room.
+      // Not within the work that has freed capacity.
       scheduler.afterTick(() => {
         scheduler.do('client', client, () => {
           // By then the answer has reached the server, also through promises.

@@ -26,8 +26,6 @@ export interface FaultsInForce {
   readonly memberId?: number | undefined;
 }
 
-const TIMEOUT_MS = DEFAULT_TIMING.callMs;
-
 const noId = (): string => '';
 
 /**
@@ -37,7 +35,7 @@ const noId = (): string => '';
  */
 export const faults = {
   /** Injects a fault, replacing any with the same id. Resolves with the fault as it is in force. */
-  add(address: string, fault: NewFault, timeoutMs = TIMEOUT_MS, tls?: TlsFiles): Promise<Fault> {
+  add(address: string, fault: NewFault, timeoutMs = DEFAULT_TIMING.callMs, tls?: TlsFiles): Promise<Fault> {
     const wire = writeFault({ id: '', forMs: 0, ...fault });
     return withRole(address, tls, async (role) => {
       const request = { header: clientHeader(), fault: wire };
@@ -46,7 +44,7 @@ export const faults = {
     });
   },
 
-  list(address: string, timeoutMs = TIMEOUT_MS, tls?: TlsFiles): Promise<FaultsInForce> {
+  list(address: string, timeoutMs = DEFAULT_TIMING.callMs, tls?: TlsFiles): Promise<FaultsInForce> {
     return withRole(address, tls, async (role) => {
       const answer = await role.unary(FaultServiceService.list, { header: clientHeader() }, { timeoutMs });
       const { messagesDropped, messagesDelayed } = answer;
@@ -56,7 +54,12 @@ export const faults = {
   },
 
   /** Heals faults by id, or all faults of the role. Resolves with those that were in force. */
-  heal(address: string, ids: readonly string[] = [], timeoutMs = TIMEOUT_MS, tls?: TlsFiles): Promise<Fault[]> {
+  heal(
+    address: string,
+    ids: readonly string[] = [],
+    timeoutMs = DEFAULT_TIMING.callMs,
+    tls?: TlsFiles,
+  ): Promise<Fault[]> {
     return withRole(address, tls, async (role) => {
       const request = { header: clientHeader(), ids: [...ids] };
       const answer = await role.unary(FaultServiceService.heal, request, { timeoutMs });

@@ -202,7 +202,7 @@ interface Position {
 
 const MERGE: Kinds<MergeOptions> = { ...TRACE, settleMs: COUNT, onChange: CALLBACK };
 
-const SETTLE_MS = 150;
+export const SETTLE_MS = 150;
 /** Limit for events that wait here. Beyond it, the roles are not read, and drop events. */
 const WAITING_MAX = 50_000;
 

@@ -62,7 +62,7 @@ export function configure<S extends z.ZodObject>(schema: S, name: string, summar
   }
 }
 
-/** The descriptors of the protocol. Written by the build, beside the compiled rooms. */
+/** The descriptors of the protocol. Written by the build, beside the compiled code. */
 const DESCRIPTORS = new URL('../../synod.binpb', import.meta.url);
 
 /** What a role's ports need to serve gRPC reflection, where its configuration asks for that. */

@@ -91,8 +91,8 @@ export class Member {
     return this.#heardAt === undefined ? undefined : Math.max(0, this.#ports.clock.now() - this.#heardAt);
   }
 
-  /** It has sent nothing for so long, not even an answer to a pulse. */
-  hasFallenSilent(ms: number): boolean {
+  /** It has sent nothing for so long, not even an answer to a heartbeat. */
+  isUnreachableFor(ms: number): boolean {
     return (this.heardMsAgo ?? 0) >= ms;
   }
 
@@ -217,7 +217,7 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly welcome: (frame: Frame) => Pick<Header, 'role' | 'id'> | undefined;
   /** Why the member that sent this welcome must not count, although its role and id are right. */
   readonly objection?: (frame: Frame) => SynodError | undefined;
-  /** The pulse of a frame. A frame that holds nothing else goes no further. */
+  /** The heartbeat of a frame. A frame that holds nothing else goes no further. */
   readonly pulse?: (frame: Frame) => ReturnType<typeof pulseOf>;
   readonly onPulse?: (value: number) => void;
   /** The member sent its welcome. `onFrame` gets the same frame next. */
@@ -304,10 +304,10 @@ export class MemberStream<Message, Req, Res, Frame> {
       this.#log.error({ [role]: id, error: messageOf(error) }, 'a message of a member cannot be read and is dropped');
       return;
     }
-    const pulse = this.#options.pulse?.(frame);
-    if (pulse !== undefined && pulse.value > 0) this.#member.answered(pulse.value / 1_000);
-    if (pulse !== undefined) this.#options.onPulse?.(pulse.value);
-    if (pulse?.isAlone === true) return;
+    const heartbeat = this.#options.pulse?.(frame);
+    if (heartbeat !== undefined && heartbeat.value > 0) this.#member.answered(heartbeat.value / 1_000);
+    if (heartbeat !== undefined) this.#options.onPulse?.(heartbeat.value);
+    if (heartbeat?.isAlone === true) return;
     // R14: a welcome costs work for every log, so only the first counts.
     if (from !== undefined && this.#isWelcome) return;
     if (from !== undefined && this.#isRight(from, frame)) {

@@ -166,7 +166,7 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
 export function lostIdentityError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder is not empty: it holds a journal, but no whole ${IDENTITY_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${IDENTITY_NAMES[0]} back from a copy of this folder. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
+    `the data directory is not empty: it holds a journal, but no whole ${IDENTITY_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${IDENTITY_NAMES[0]} back from a copy of this folder. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
   );
 }
 
@@ -175,7 +175,7 @@ function refuseUsed(names: readonly string[], role: string): void {
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/operations.md says`,
+      `the data directory is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/operations.md says`,
     );
 }
 
@@ -192,14 +192,14 @@ function compare(diskIdentity: DiskIdentity, owner: DiskOwner): void {
   if (diskIdentity.format > CHANGED_FORMAT)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder has format ${diskIdentity.format}, and this version of Synod knows up to ${String(CHANGED_FORMAT)}; start a newer one`,
+      `the data directory has format ${diskIdentity.format}, and this version of Synod knows up to ${String(CHANGED_FORMAT)}; start a newer one`,
     );
   for (const key of ['cluster', 'configuration', 'role', 'id'] as const) {
     if (diskIdentity[key] === owner[key]) continue;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder belongs to ${key} ${diskIdentity[key]}, and this process is of ${key} ${owner[key]}; ` +
-        'give it its own data folder, or correct its configuration',
+      `the data directory belongs to ${key} ${diskIdentity[key]}, and this process is of ${key} ${owner[key]}; ` +
+        'give it its own data directory, or correct its configuration',
     );
   }
 }

@@ -71,7 +71,7 @@ function checkOptions(options: JournalOptions): void {
 export function lostJournalError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder has an identity but no journal segments: its promises and votes are gone. ${ENTRIES_LOST}`,
+    `the data directory has an identity but no journal segments: its promises and votes are gone. ${ENTRIES_LOST}`,
   );
 }
 

@@ -27,7 +27,7 @@ export async function readRoster(disk: Disk, number = 1, tookPart = false): Prom
   if (state === undefined && tookPart)
     throw new SynodError(
       'DATA_LOSS',
-      `the file ${name} in the data folder is missing, although the journal holds promises or votes. If it was moved, put it back, but never an older copy. ${REPLACE_DISK}`,
+      `the file ${name} in the data directory is missing, although the journal holds promises or votes. If it was moved, put it back, but never an older copy. ${REPLACE_DISK}`,
     );
   return state ?? EMPTY_ROSTER_STATE;
 }
@@ -55,7 +55,7 @@ export function writeConfigurations(disk: Disk, state: ConfigurationState): Prom
 export function lostConfigurationsError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder has known a later configuration than the first, and its file ${CONFIGURATIONS} names none. ${REPLACE_DISK}`,
+    `the data directory has known a later configuration than the first, and its file ${CONFIGURATIONS} names none. ${REPLACE_DISK}`,
   );
 }
 
@@ -87,7 +87,7 @@ export async function requireUnrefused(disk: Disk): Promise<void> {
     const reason = Buffer.from(await file.read(0, Math.min(await file.size(), REASON_BYTES_MAX))).toString();
     throw new SynodError(
       'DATA_LOSS',
-      `an earlier start found that this disk may lack promises or votes, and left the file ${REFUSED} in the data folder. Replace the disk; ` +
+      `an earlier start found that this disk may lack promises or votes, and left the file ${REFUSED} in the data directory. Replace the disk; ` +
         `remove the file only if this is certainly its latest state and no copy of it has taken part in this cluster. That start said: ${reason}`,
     );
   } finally {

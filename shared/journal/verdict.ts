@@ -111,7 +111,7 @@ export function refusalError(refusal: Refusal, detail = ''): SynodError {
     damage === 'newer-format'
       ? 'Start the version of Synod that wrote it.'
       : damage === 'foreign'
-        ? 'Give this process its own data folder.'
+        ? 'Give this process its own data directory.'
         : ENTRIES_LOST;
   const where = `${file} at byte ${offset}, the record of position ${position}`;
   const more = detail === '' ? '' : ` (${detail})`;

@@ -4,7 +4,7 @@ import { partitionPoint } from '../base/search.ts';
 /** A place has three cells: number, slot and checksum. */
 const CELLS = 3;
 /** Larger windows are kept off the heap: the full ones of one log would fill a small heap. Small ones are cheaper inside. */
-const HEAP_PLACES_MAX = 32;
+const HEAP_CAPACITY_MAX = 32;
 
 export class Window {
   #cells: number[] | Float64Array = [];
@@ -64,11 +64,11 @@ export class Window {
   }
 
   /** Makes room for exactly this many numbers, which is at least `size`. */
-  resize(places: number): void {
+  resize(capacity: number): void {
     const [old, first, count] = [this.#cells, CELLS * this.#from, CELLS * this.size];
-    const length = CELLS * places;
+    const length = CELLS * capacity;
     if (length !== old.length)
-      this.#cells = places > HEAP_PLACES_MAX ? new Float64Array(length) : new Array<number>(length).fill(0);
+      this.#cells = capacity > HEAP_CAPACITY_MAX ? new Float64Array(length) : new Array<number>(length).fill(0);
     const cells = this.#cells;
     for (let cell = 0; cell < count; cell++) cells[cell] = old[first + cell] ?? 0;
     this.#end = this.size;

@@ -36,7 +36,7 @@ function secretIn(data: string): string {
   try {
     return readFileSync(join(data, 'secret'), 'utf8').trim();
   } catch (error) {
-    throw new UsageError(`--data must be the data folder of ${START}, with its file secret: ${messageOf(error)}`);
+    throw new UsageError(`--data must be the data directory of ${START}, with its file secret: ${messageOf(error)}`);
   }
 }
 

@@ -18,7 +18,7 @@ export class FetchWindow {
   readonly #answerMs: number;
   /** By log, the oldest first. `acceptors`: the positions of those that were asked for values, as bits. */
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
-  /** The acceptors from which an answer can be expected, as bits. Requests to others lead on to other learners, and take no room. */
+  /** The acceptors from which an answer can be expected, as bits. Requests to others lead on to other learners, and take no capacity. */
   #answering = 0;
   /** When each was heard last, by position. */
   readonly #heardAt = new Map<number, number>();
@@ -29,7 +29,7 @@ export class FetchWindow {
     this.#answerMs = answerMs;
   }
 
-  hasRoom(isWanted: boolean, now: number): boolean {
+  hasCapacity(isWanted: boolean, now: number): boolean {
     const usual = isWanted ? FETCHES_MAX : WINDOW.usual;
     return this.#unanswered.size < (this.#isNarrow(now) ? WINDOW.large : usual);
   }

@@ -380,7 +380,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#fetches.onTick(this.#now);
     let left = this.#options.catchUpLogs;
     for (const log of this.#wanted) {
-      if (left === 0 || !this.#fetches.hasRoom(true, this.#now)) return;
+      if (left === 0 || !this.#fetches.hasCapacity(true, this.#now)) return;
       if (this.#behind.has(log)) {
         if (!this.#askIfDue(log, full)) continue;
         left--;
@@ -389,7 +389,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
     let toLookAt = Math.min(this.#behind.size, LOOKED_AT_MAX);
     for (const log of this.#behind) {
-      if (toLookAt-- === 0 || left === 0 || !this.#fetches.hasRoom(false, this.#now)) return;
+      if (toLookAt-- === 0 || left === 0 || !this.#fetches.hasCapacity(false, this.#now)) return;
       // Round robin, so that logs that no member can help do not keep others from asking.
       this.#behind.delete(log);
       if (log.next > log.head) continue;

@@ -261,7 +261,7 @@ export interface Ended {
 export type LearnerToAcceptor = Fetch | Wish | Held | Ended;
 
 /**
- * A question for the end of a log (R13), and its reply: the greatest slot with a vote, or the floor less one if that is greater. An ended
+ * A question for the read index of a log (R13), and its reply: the greatest slot with a vote, or the floor less one if that is greater. An ended
  * log has no end that a learner could reach (`ENDED_TIP`).
  */
 export interface TipQuestion {

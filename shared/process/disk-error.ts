@@ -51,7 +51,7 @@ export function spaceText(folder: string): string {
 }
 
 /**
- * Why a start cannot use its data folder. A shortage, a read-only file system or an error of the disk may pass, so
+ * Why a start cannot use its data directory. A shortage, a read-only file system or an error of the disk may pass, so
  * another start can help (RESOURCE_EXHAUSTED, UNAVAILABLE); anything else needs a person (FAILED_PRECONDITION).
  */
 export function folderError(what: string, error: unknown, folder: string): SynodError {

@@ -35,7 +35,7 @@ const FLAGS: Record<OpenMode, number> = {
 const WRITE_AT_ONCE_BYTES = 64 * 1024;
 
 /**
- * Opens a data folder, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder,
+ * Opens a data directory, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder,
  * or is open to other users (`whyUnsafe`).
  */
 export async function openFolder(path: string): Promise<Disk & { close(): Promise<void> }> {
@@ -44,7 +44,7 @@ export async function openFolder(path: string): Promise<Disk & { close(): Promis
     // Every folder that was made is a name in the one above, and must survive a crash like the files in it.
     for (const made of makeFolder(folder)) await syncPath(dirname(made));
   } catch (error) {
-    throw folderError(`the data folder ${folder} cannot be made`, error, dirname(folder));
+    throw folderError(`the data directory ${folder} cannot be made`, error, dirname(folder));
   }
   await checkFolder(folder);
   return new FolderDisk(folder);
@@ -58,7 +58,7 @@ export function readFolder(path: string): Disk {
 async function checkFolder(folder: string): Promise<void> {
   const stat = await fs.promises.stat(folder);
   const fail = (what: string): never => {
-    throw new SynodError('FAILED_PRECONDITION', `the data folder ${folder} ${what}`);
+    throw new SynodError('FAILED_PRECONDITION', `the data directory ${folder} ${what}`);
   };
   if (!stat.isDirectory()) fail('is not a folder');
   const above = await fs.promises.stat(dirname(await fs.promises.realpath(folder)));

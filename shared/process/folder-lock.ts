@@ -1,5 +1,5 @@
 /**
- * One process per data folder. Node has no file locks, so a process holds a folder by listening on a unix socket inside
+ * One process per data directory. Node has no file locks, so a process holds a folder by listening on a unix socket inside
  * it: the kernel closes it however the process ends, kill -9 included, and it is seen by every container that mounts
  * the folder on this host.
  *
@@ -98,7 +98,7 @@ async function take(folder: string, fd: number): Promise<Socket> {
     if (error instanceof SynodError) throw error;
     // Somebody who looked between our bind and our listen has taken us for dead.
     if (diskErrorCode(error) === 'ENOENT' && isThere(folder)) throw new HeldError(folder);
-    throw folderError(`the data folder ${folder} cannot be locked`, error, folder);
+    throw folderError(`the data directory ${folder} cannot be locked`, error, folder);
   }
   // The lock alone keeps no process alive.
   server.unref();
@@ -115,7 +115,7 @@ function socketAddress(folder: string, fd: number, name: string): string {
   if (fs.existsSync(short)) return `${short}/${name}`;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `the path of the data folder ${folder} is too long to be locked: at most ${ADDRESS_BYTES_MAX - name.length - 1} bytes here`,
+    `the path of the data directory ${folder} is too long to be locked: at most ${ADDRESS_BYTES_MAX - name.length - 1} bytes here`,
   );
 }
 
@@ -136,7 +136,7 @@ async function refuseIfHeld(folder: string, own: string | undefined, address: (n
 
 /** Another process holds the folder, or may do so. */
 export class HeldError extends SynodError {
-  constructor(folder: string, message = `another process uses the data folder ${folder}; stop it first`) {
+  constructor(folder: string, message = `another process uses the data directory ${folder}; stop it first`) {
     super('FAILED_PRECONDITION', message);
   }
 }

@@ -21,7 +21,14 @@ export interface Peer {
 }
 
 /** How long calls may take. To reserve a journal is to write a whole segment. Milliseconds. */
-export const CALL_MS = { introduce: 1_000, exchange: 1_000, reserve: 20_000, ballot: 3_000, handOver: 10_000 } as const;
+export const CALL_MS = {
+  status: 3_000,
+  introduce: 1_000,
+  exchange: 1_000,
+  reserve: 20_000,
+  ballot: 3_000,
+  handOver: 10_000,
+} as const;
 
 export interface Gathered<T> {
   readonly answers: readonly T[];

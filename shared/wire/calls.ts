@@ -32,7 +32,7 @@ export interface Stream<Res> extends Call {
   send(message: Res): boolean;
   /** Bytes that were sent and that the other side has not taken. */
   readonly unsentBytes: number;
-  /** Called when a full window has room again. */
+  /** Called when a full window has capacity again. */
   onDrain: (() => void) | undefined;
   /** Ends the stream once everything is sent. */
   end(): void;
@@ -66,7 +66,7 @@ export type UnaryHandler<Req, Res> = (request: Req, call: Call) => Res | Pieces 
 export type ServerStreamHandler<Req, Res> = (request: Req, stream: Stream<Res>) => void | Promise<void>;
 export type BidiHandler<Req, Res> = (stream: Stream<Res>) => Listener<Req>;
 
-/** Sends a message. Resolves with true once the stream has room for more, and with false if it has ended. It takes over `onDrain`. */
+/** Sends a message. Resolves with true once the stream has capacity for more, and with false if it has ended. It takes over `onDrain`. */
 export function sendPaced<Res>(stream: Stream<Res>, message: Res): Promise<boolean> {
   return stream.send(message) ? Promise.resolve(!stream.isCancelled) : drained(stream);
 }

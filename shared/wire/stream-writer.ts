@@ -22,7 +22,7 @@ export interface StreamWriterOptions<Message, Frame> {
   readonly frameBytesMax?: number;
   /** A message did not fit. Called at most once until the queue has drained. */
   readonly onOverflow: (queuedBytes: number) => void;
-  /** Nothing waits any more, and the stream has room. */
+  /** Nothing waits any more, and the stream has capacity. */
   readonly onDrained?: () => void;
   /** Calls back when the work at hand is done. Default: in a microtask. */
   readonly defer?: (flush: () => void) => void;

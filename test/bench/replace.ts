@@ -7,6 +7,7 @@ import type { ClusterOptions } from '../../services/local/cluster.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { ClientError, connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
+import { eventually } from '../support/until.ts';
 import { median } from './histogram.ts';
 import { makeValue } from './messages.ts';
 import type { Failure } from './messages.ts';
@@ -177,9 +178,11 @@ async function replaceOnce(target: Target, load: Load, acceptor: number, seconds
   const before = { calmGapMs: calm.gapMs, calmPerSecond: (1_000 * calm.count) / (performance.now() - calm.began) };
   const span = (load.span = new Span());
   await loseDisk(target, acceptor);
-  await until(target, `configuration ${number} is chosen`, (all) => all.some((each) => each?.number === number));
+  await untilStandings(target, `configuration ${number} is chosen`, (all) =>
+    all.some((each) => each?.number === number),
+  );
   const chosen = { at: performance.now(), count: span.count };
-  await until(target, 'all acceptors are complete', (all) =>
+  await untilStandings(target, 'all acceptors are complete', (all) =>
     all.every((each) => each?.number === number && each.complete && each.speaks),
   );
   const completeMs = performance.now() - chosen.at;
@@ -197,16 +200,12 @@ async function loseDisk({ cluster }: Target, acceptor: number): Promise<void> {
   await cluster.restart('acceptor', acceptor);
 }
 
-async function until(
+async function untilStandings(
   target: Target,
   what: string,
   holds: (all: Awaited<ReturnType<Target['standings']>>) => boolean,
 ): Promise<void> {
-  const end = performance.now() + COMPLETE_MS_MAX;
-  while (!holds(await target.standings())) {
-    if (performance.now() > end) throw new Error(`not within ${String(COMPLETE_MS_MAX)} ms: ${what}`);
-    await wait(POLL_MS);
-  }
+  await eventually(what, async () => holds(await target.standings()), COMPLETE_MS_MAX, POLL_MS);
 }
 
 async function writeOnce(target: Target, logs: readonly Written[]): Promise<void> {

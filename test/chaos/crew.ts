@@ -123,7 +123,7 @@ export class Crew {
     for (const member of down) this.#watch(member);
   }
 
-  /** Starts a further acceptor. It is a spare until a configuration names it. */
+  /** Starts a further acceptor. It is a standby until a configuration names it. */
   async addAcceptor(id: number): Promise<void> {
     this.#watch(await this.cluster.addAcceptor(id));
   }

@@ -167,7 +167,7 @@ describe.each(names)('the objects of %s', (name) => {
       const { spec } = each.spec.template;
       expect([nameOf(each), ...notRestricted(spec!), ...notHardened(spec!)]).toEqual([nameOf(each)]);
     }
-    // Not for speed alone: else each mount would open the data folder to its group, and the role refuse it.
+    // Not for speed alone: else each mount would open the data directory to its group, and the role refuse it.
     const owned = { runAsUser: 10001, fsGroup: 10001, fsGroupChangePolicy: 'OnRootMismatch' };
     for (const role of ROLES) expect(sets[role].spec!.template.spec!.securityContext).toMatchObject(owned);
   });

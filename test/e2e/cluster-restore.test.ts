@@ -124,7 +124,7 @@ describe('what is wrong is said, and nothing is written', () => {
       'no folder',
       () => [join(root, 'nowhere'), ...whole().slice(1)],
       2,
-      'is not a folder: give the data folder of a stopped',
+      'is not a folder: give the data directory of a stopped',
     ],
     [
       'a folder without a store',
@@ -190,7 +190,7 @@ describe('what is wrong is said, and nothing is written', () => {
   test('a learner that runs', async () => {
     const lock = await lockFolder(source);
     const ran = await restore(whole());
-    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('another process uses the data folder')]);
+    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('another process uses the data directory')]);
     await lock.release();
     expect((await restore(whole())).code).toBe(0);
   });
@@ -225,7 +225,7 @@ describe('what is wrong is said, and nothing is written', () => {
       mkdirSync(folder, { recursive: true, mode: 0o700 });
       lock = await lockFolder(folder);
     });
-    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('another process uses the data folder')]);
+    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('another process uses the data directory')]);
     expect(readdirSync(folder).filter((name) => name.endsWith('.sock'))).toHaveLength(1);
     await lock?.release();
   });
@@ -364,7 +364,7 @@ describe('a restore', () => {
       const lock = await lockFolder(source);
       const refused = await restore(args);
       await lock.release();
-      expect(refused.err).toContain('another process uses the data folder');
+      expect(refused.err).toContain('another process uses the data directory');
       // What a learner leaves when it is killed.
       writeFileSync(join(source, 'lock.0123.sock'), '');
       expect(await restore(args)).toMatchObject({ code: 0, err: '' });

@@ -2,7 +2,7 @@
  * Goal: an acceptor whose disk is another's, older than it was or damaged does not take part, says why, ends with the code that
  * tells a supervisor not to try again, and changes nothing (R5, R6). Method: the folder of a stopped acceptor is exchanged, the
  * acceptor run to its end; then the right folder is put back, and it must start. That is each refusal's control. With an empty disk it
- * waits as a spare instead (R17).
+ * waits as a standby instead (R17).
  */
 import { cpSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -185,7 +185,7 @@ describe('an acceptor refuses to speak, and ends with the code for it,', () => {
   test('when another process uses its folder, which goes on undisturbed', async () => {
     const elsewhere = { grpc: '127.0.0.1:0', http: '127.0.0.1:0' };
     const { code, out, err } = await harness.run('acceptor', 1, elsewhere);
-    expect(out + err).toMatch(/another process uses the data folder .*acceptor-1; stop it first/);
+    expect(out + err).toMatch(/another process uses the data directory .*acceptor-1; stop it first/);
     expect(code).not.toBe(0);
     await write();
   });

@@ -149,7 +149,7 @@ describe('on disk', () => {
     await untilKnown(() => before.store.put('colour', 'blue'));
     await before.propose('orders', 'tea');
     await before.lock('printer', { ttlMs: 3_600_000 });
-    await expect(startCluster({ data })).rejects.toThrow(`uses the data folder ${data}`);
+    await expect(startCluster({ data })).rejects.toThrow(`uses the data directory ${data}`);
     await first.close();
 
     await expect(startCluster({ data, acceptors: 3 })).rejects.toThrow(

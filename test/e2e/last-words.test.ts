@@ -64,13 +64,13 @@ const CASES: Readonly<Record<string, Case>> = {
     id: 3,
     of: 'acceptor',
     settings: { cluster: 'another' },
-    says: /^the data folder belongs to cluster [0-9a-f]{32}, and this process is of cluster another; give it its own/,
+    says: /^the data directory belongs to cluster [0-9a-f]{32}, and this process is of cluster another; give it its own/,
   },
   'an acceptor on the volume of another acceptor': {
     role: 'acceptor',
     id: 2,
     of: 'acceptor',
-    says: /^the data folder belongs to id 3, and this process is of id 2;/,
+    says: /^the data directory belongs to id 3, and this process is of id 2;/,
   },
   'an acceptor with quorums that are not safe': {
     role: 'acceptor',
@@ -84,13 +84,13 @@ const CASES: Readonly<Record<string, Case>> = {
     id: 3,
     of: 'acceptor',
     settings: { quorum: 'sizes:3,1' },
-    says: /^the data folder belongs to configuration [0-9a-f]{16}, and this process is of configuration [0-9a-f]{16};/,
+    says: /^the data directory belongs to configuration [0-9a-f]{16}, and this process is of configuration [0-9a-f]{16};/,
   },
   'a further acceptor on the volume of a member': {
     role: 'acceptor',
     id: 4,
     of: 'acceptor',
-    says: /^the data folder belongs to id 3, and this process is of id 4;/,
+    says: /^the data directory belongs to id 3, and this process is of id 4;/,
   },
   'a learner on the volume of another cluster': {
     role: 'learner',

@@ -92,7 +92,10 @@ beforeAll(async () => {
     decree = Buffer.from((await writer.decide('primary', Buffer.from('node-1'))).value).toString();
     before = (await valuesOf(writer, 0)).map(({ slot, value }) => `${slot} ${Buffer.from(value).toString()}`);
     const running = await restore([learnerOf(old.folder, 1), '--into', restored, '--cluster', 'new', '--yes']);
-    expect([running.code, running.err]).toEqual([1, expect.stringContaining('another process uses the data folder')]);
+    expect([running.code, running.err]).toEqual([
+      1,
+      expect.stringContaining('another process uses the data directory'),
+    ]);
     expect(existsSync(restored)).toBe(false);
     // Both learners hold all of it, the first one on its disk.
     await eventually('the learner holds what was chosen', async () => {

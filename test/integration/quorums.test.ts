@@ -13,11 +13,11 @@ import type { SynodError } from '../../shared/base/errors.ts';
 import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
 import { configurationId } from '../../shared/host/configuration.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
-import { TestCluster } from '../support/proposer.ts';
+import { InProcessCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 import { callPrepare, cleanUp, CLUSTER, configOf, prepare, proposer, start, to } from '../support/grpc-acceptors.ts';
 
-let cluster: TestCluster | undefined;
+let cluster: InProcessCluster | undefined;
 afterEach(async () => {
   await cluster?.end();
   cluster = undefined;
@@ -37,7 +37,7 @@ describe('four acceptors of which two are lost', () => {
   test('go on where any three promise and any two choose, with the leader that they have, and elect none', async () => {
     // Nobody can be elected after the loss. So the leader must not give up when votes are late, and the other one must not campaign.
     const patient = { 'round.timeout': '60s', 'peer.silence.min': '60s' };
-    const running = (cluster = await TestCluster.startAll({ acceptors: 4, quorum: 'sizes:3,2' }, patient));
+    const running = (cluster = await InProcessCluster.startAll({ acceptors: 4, quorum: 'sizes:3,2' }, patient));
     const { slot } = await cluster.propose(1);
     const leader = await cluster.leaderOf('a');
     await Promise.all([cluster.stopAcceptor(1), cluster.stopAcceptor(2)]);
@@ -57,7 +57,7 @@ describe('four acceptors of which two are lost', () => {
   }, 120_000);
 
   test('are too few with majorities (control)', async () => {
-    cluster = await TestCluster.startAll({ acceptors: 4 }, { 'probe.interval': '500ms' });
+    cluster = await InProcessCluster.startAll({ acceptors: 4 }, { 'probe.interval': '500ms' });
     await cluster.propose(1);
     const leader = await cluster.leaderOf('a');
     await Promise.all([cluster.stopAcceptor(1), cluster.stopAcceptor(2)]);
@@ -70,7 +70,7 @@ describe('four acceptors of which two are lost', () => {
 });
 
 test('a proposer names its probes if acceptors are connected and their disks hang', async () => {
-  const running = (cluster = await TestCluster.startAll({ acceptors: 3 }, { 'probe.interval': '500ms' }));
+  const running = (cluster = await InProcessCluster.startAll({ acceptors: 3 }, { 'probe.interval': '500ms' }));
   await running.propose(1);
   const reasons = (): string => running.proposers.get(1)!.notReady().join();
   const releases = [1, 2].map((id) => running.hangDisk(id));
@@ -113,7 +113,7 @@ describe('a quorum system that a rolling restart changes', () => {
   });
 
   test('leaves a proposer that has it alone: it reaches nobody, and what the others chose stays', async () => {
-    cluster = await TestCluster.startAll({ acceptors: 3 });
+    cluster = await InProcessCluster.startAll({ acceptors: 3 });
     await cluster.propose(1);
     await cluster.killProposer(2);
     const changed = await cluster.startProposer(2, { quorum: 'sizes:1,3' });
@@ -144,7 +144,7 @@ describe('an unsafe quorum system', () => {
 });
 
 test('whoever changes the acceptors stays with the member that was named: the stored addresses may be those of a copy', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   const addresses = [cluster.at('acceptors', 2)];
   const acceptors = new Acceptors({ addresses, timeoutMs: 60_000 });
   await acceptors.look();
@@ -154,7 +154,7 @@ test('whoever changes the acceptors stays with the member that was named: the st
 });
 
 test('the plan of a change warns of a full disk, and that no learner runs', async () => {
-  const running = (cluster = await TestCluster.startAll());
+  const running = (cluster = await InProcessCluster.startAll());
   const first = running.acceptors.get(1)!;
   const acceptors = new Acceptors({ addresses: [first.address], timeoutMs: 60_000 });
   const warnings = async (): Promise<string> =>

@@ -16,30 +16,15 @@ import { MembershipSecret } from '../../shared/rpc/membership-secret.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { Leading } from '../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { eventually, HANGS_MS } from './until.ts';
+
+export { eventually };
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 export const main = (role: Role | 'cli'): string => join(ROOT, 'dist', 'services', role, 'main.js');
 
 /** Many times as much of what is random or repeated, for a night. */
 export const FACTOR = Math.max(1, Number(process.env['SYNOD_SIM_FACTOR'] ?? '1'));
-
-/** Nothing takes as long, however busy the machine is: it only ends what hangs. */
-const HANGS_MS = 300_000;
-const POLL_MS = 20;
-
-/** Waits until a condition gives something; fails with what was waited for when that hangs. */
-export async function eventually<T>(
-  what: string,
-  condition: () => Promise<T | undefined | false> | T | undefined | false,
-  msMax = HANGS_MS,
-): Promise<T> {
-  for (const end = performance.now() + msMax; ;) {
-    const found = await condition();
-    if (found !== undefined && found !== false) return found;
-    if (performance.now() > end) throw new Error(`not within ${msMax} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  }
-}
 
 /** A new folder, and its removal. */
 export function scratch(): { readonly path: string; readonly remove: () => void } {
@@ -129,7 +114,7 @@ export class Harness {
     await this.cluster.ready([{ role, id }]);
   }
 
-  /** Starts an acceptor that does not run, and gives its reason once it waits as a spare. Then it is ended. */
+  /** Starts an acceptor that does not run, and gives its reason once it waits as a standby. Then it is ended. */
   async spareSays(id: number): Promise<string> {
     await this.cluster.restart('acceptor', id);
     const at = this.at(this.member('acceptor', id).grpc);

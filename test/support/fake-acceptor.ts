@@ -105,7 +105,7 @@ export class FakeAcceptor {
     this.#step({ kind: 'proposer', from: 'test', owner, message });
   }
 
-  /** Sends a pulse to its learners: 0 says that none of theirs comes. */
+  /** Sends a heartbeat to its learners: 0 says that none of theirs comes. */
   pulse(value: number): void {
     for (const to of this.#followers.values()) to.write(encodePulse(value));
   }

@@ -34,7 +34,7 @@ const CALLERS = {
   'connection.calls.max': SERVER_LIMITS.callsPerConnectionMax,
 };
 
-export class TestCluster {
+export class LearnerCluster {
   readonly acceptors: FakeAcceptor[] = [];
   readonly folder = mkdtempSync(join(tmpdir(), 'synod-learner-'));
   readonly refusals: string[] = [];
@@ -46,8 +46,8 @@ export class TestCluster {
   readonly #connections: Connection[] = [];
 
   /** Three acceptors that listen, and the ports of `learners` learners that do not run yet. */
-  static async start(learners = 1): Promise<TestCluster> {
-    const cluster = new TestCluster();
+  static async start(learners = 1): Promise<LearnerCluster> {
+    const cluster = new LearnerCluster();
     const ports = await freePorts(3 + 1 + learners);
     for (const [i, port] of ports.splice(0, 3).entries()) {
       const acceptor = new FakeAcceptor(i + 1);

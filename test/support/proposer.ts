@@ -36,7 +36,7 @@ const PATIENT = { 'peer.silence.min': '2s', 'fast.timeout': '5s', 'call.deadline
 type Members = 'acceptors' | 'proposers' | 'learners';
 type HostOf = (role: Members, id: number) => string;
 
-export class TestCluster {
+export class InProcessCluster {
   readonly proposers = new Map<number, RunningProposer>();
   readonly acceptors = new Map<number, RunningAcceptor>();
   readonly fatals: string[] = [];
@@ -78,8 +78,8 @@ export class TestCluster {
     acceptors?: number;
     quorum?: string;
     hostOf?: HostOf;
-  } = {}): Promise<TestCluster> {
-    const cluster = new TestCluster(faults, quorum, hostOf);
+  } = {}): Promise<InProcessCluster> {
+    const cluster = new InProcessCluster(faults, quorum, hostOf);
     cluster.#id = id;
     const ports = await freePorts(acceptors + 3);
     const addresses = (from: number, to: number): Map<number, string> =>
@@ -98,10 +98,10 @@ export class TestCluster {
 
   /** A cluster whose two proposers are ready, hear each other, and are connected to every acceptor and to the learner. `changes`: of their settings. */
   static async startAll(
-    options: Parameters<typeof TestCluster.start>[0] = {},
+    options: Parameters<typeof InProcessCluster.start>[0] = {},
     changes: Record<string, string> = {},
-  ): Promise<TestCluster> {
-    const cluster = await TestCluster.start(options);
+  ): Promise<InProcessCluster> {
+    const cluster = await InProcessCluster.start(options);
     try {
       await Promise.all([cluster.startProposer(1, changes), cluster.startProposer(2, changes)]);
       await cluster.ready();

@@ -1,5 +1,5 @@
 /**
- * Goal: the data folder of each release opens whole, and takes new writes that survive a restart.
+ * Goal: the data directory of each release opens whole, and takes new writes that survive a restart.
  * Method: real processes on an unpacked copy. README.md says what was written.
  */
 import { credentials } from '@grpc/grpc-js';

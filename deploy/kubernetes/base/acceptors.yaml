@@ -9,7 +9,7 @@ metadata:
 spec:
   # Gives every pod a name of its own, and lists all of them.
   clusterIP: None
-  # Roles must meet before they are ready. A spare is not ready until the others have found it and made it a member.
+  # Roles must meet before they are ready. A standby is not ready until the others have found it and made it a member.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: synod
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/name: synod
     app.kubernetes.io/component: acceptor
 spec:
-  # Three acceptors can spare one. One that is lost, or waits as a spare, or still copies logs, counts: then none may be drained.
+  # Three acceptors can spare one. One that is lost, or waits as a standby, or still copies logs, counts: then none may be drained.
   maxUnavailable: 1
   selector:
     matchLabels:

@@ -8,6 +8,7 @@ import { sameStart } from '../../../shared/membership/introduction.ts';
 import type { Introduction } from '../../../shared/membership/introduction.ts';
 import { within } from '../../../shared/process/clock.ts';
 import type { Member, MemberPorts } from '../../../shared/host/member.ts';
+import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { readIntroduction } from '../../../shared/wire/codec/introduction.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -24,8 +25,6 @@ interface Listed {
   doubted: number;
 }
 
-/** Milliseconds for an answer. A late one confirms the next introduction. */
-const ANSWER_MS = 3_000;
 /** How long an introduction waits for it. The reply may hold an objection, which must come within `OBJECTION_MS`. Milliseconds. */
 const WAIT_MS = 250;
 /** The first calls to an acceptor that has just started often fail, so the log hears only of this many in a row. */
@@ -68,7 +67,8 @@ export class ListedAcceptors {
   async #call(peer: Member, listed: Listed, configuration: Named): Promise<void> {
     try {
       const request = { header: writeHeader(headerIn(this.#host.header, configuration)) };
-      const status = await peer.connection.unary(AcceptorServiceService.status, request, { timeoutMs: ANSWER_MS });
+      // A late answer confirms the next introduction.
+      const status = await peer.connection.unary(AcceptorServiceService.status, request, { timeoutMs: CALL_MS.status });
       const said = readIntroduction(status.introduction);
       if (said.acceptor !== peer.id) throw peer.wrongAddress({ role: 'acceptor', id: said.acceptor });
       listed.said = said;

@@ -7,10 +7,8 @@ import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
+import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 import { readHeader } from '../../../shared/wire/codec/header.ts';
-
-/** Milliseconds for an answer. */
-const ANSWER_MS = 3_000;
 
 export class ListedProposers {
   readonly #directory: Directory | undefined;
@@ -51,7 +49,7 @@ export class ListedProposers {
     const member = new Member('proposer', proposer, address, this.#host);
     this.#asking.set(proposer, member);
     try {
-      const { role, id, incarnation } = readHeader((await member.asked().status(ANSWER_MS)).header);
+      const { role, id, incarnation } = readHeader((await member.asked().status(CALL_MS.status)).header);
       this.#starts.set(proposer, role === 'proposer' && id === proposer ? incarnation : undefined);
     } catch (error) {
       this.#host.log.debug(

@@ -51,8 +51,6 @@ import { objectionsTo } from './reach.ts';
 const UNUSED_MS = 2_000;
 /** Other acceptors answer a call every second. One that has not for so long is shown as not connected. Milliseconds. */
 const UNHEARD_MS = 15_000;
-/** How often the free space of the disk is looked at. Milliseconds. */
-const SPACE_MS = 1_000;
 /** Milliseconds of a stop for messages already received, and for reporting the journal's end to the other acceptors. */
 const DRAIN_MS = 500;
 const ANNOUNCE_MS = 300;
@@ -346,7 +344,7 @@ class AcceptorProcess implements RunningAcceptor {
         });
     };
     look();
-    this.#host.every(SPACE_MS, look);
+    this.#host.every(this.#host.timing.tickMs, look);
   }
 
   #ownPorts(): ConfigurationsPorts {

@@ -130,7 +130,7 @@ function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
     `That was the last change: configuration ${last.number}, by ${last.by} at ${whenOf(last) ?? '–'}. Nothing new is begun.`,
     ...(replace.length === 0
       ? []
-      : ['To replace a disk once more, start its acceptor with an empty data folder first.']),
+      : ['To replace a disk once more, start its acceptor with an empty data directory first.']),
   ];
 }
 

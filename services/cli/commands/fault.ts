@@ -92,7 +92,7 @@ async function placesOf(context: Context): Promise<readonly Place[]> {
 }
 
 /**
- * The members by the ids that they tell. Only the roles that the words name are asked for these, because a silent member takes the
+ * The members by the ids that they tell. Only the roles that the words name are asked for these, because an unreachable member takes the
  * whole timeout. Throws UNAVAILABLE if DNS finds no member of such a role.
  */
 async function membersOf(words: readonly string[], context: Context): Promise<Endpoints> {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import type { TlsFiles } from '../../../shared/client/index.ts';
 import { apiOf, ofAccount } from '../../../shared/process/kubernetes.ts';
 import { initialise } from '../../../shared/ops/init.ts';
@@ -32,9 +33,6 @@ export interface InitOptions {
   readonly console: 'reader' | 'operator';
   readonly wait: boolean;
 }
-
-/** Between two looks for a certificate that somebody else makes. Milliseconds. */
-const LOOK_MS = 1_000;
 
 export async function init(options: InitOptions, io: Io): Promise<number> {
   if (!/^[a-z0-9][a-z0-9_-]{0,39}$/.test(options.name))
@@ -100,7 +98,7 @@ async function operatorOf(site: Site, say: (line: string) => void, signal: Abort
     const files = await site.read(OPERATOR);
     if (['ca.crt', 'tls.crt', 'tls.key'].every((file) => file in files)) return files;
     if (!isSaid) say(`Waiting for ca.crt, tls.crt and tls.key of an operator in ${site.where(OPERATOR)} …`);
-    await sleep(LOOK_MS, undefined, { signal });
+    await sleep(DEFAULT_TIMING.tickMs, undefined, { signal });
   }
 }
 

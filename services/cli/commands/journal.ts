@@ -48,7 +48,7 @@ export async function verify(folder: string, options: JournalOptions, io: Io): P
   return eachJournal(disk, folder, options, io, (number) => verifyOne(disk, number, folder, options, io));
 }
 
-/** R17: a folder has a journal for each configuration that it still needs, and a spare has none. Resolves with the worst exit code. */
+/** R17: a folder has a journal for each configuration that it still needs, and a standby has none. Resolves with the worst exit code. */
 async function eachJournal(
   disk: Disk,
   folder: string,
@@ -157,7 +157,7 @@ async function damageBeside(
   const diskIdentity = await readDiskIdentity(disk);
   if (diskIdentity === undefined) return lostIdentityError().message;
   if (owner !== undefined && !sameIdentity(owner, identityOf(diskIdentity)))
-    return `identity.json names acceptor ${diskIdentity.id} of cluster ${diskIdentity.cluster}, disk ${diskIdentity.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
+    return `identity.json names acceptor ${diskIdentity.id} of cluster ${diskIdentity.cluster}, disk ${diskIdentity.disk}, and the segments belong to another journal. Files of two data directories were mixed: put back those of one`;
   try {
     await checkDiskIdentity(disk);
     await requireUnrefused(disk);
@@ -195,7 +195,7 @@ export async function dump(folder: string, options: JournalOptions, io: Io): Pro
 
 function open(folder: string): Disk {
   if (!existsSync(folder) || !statSync(folder).isDirectory())
-    throw new UsageError(`${folder} is not a folder: give the data folder of an acceptor, such as data/acceptor-1`);
+    throw new UsageError(`${folder} is not a folder: give the data directory of an acceptor, such as data/acceptor-1`);
   const inner = join(folder, 'journal');
   return readFolder(existsSync(join(inner, 'identity.json')) ? inner : folder);
 }
@@ -214,7 +214,7 @@ async function refuseEmpty(disk: Disk, folder: string): Promise<never> {
   throw new SynodError(
     'NOT_FOUND',
     diskIdentity === undefined
-      ? `${folder} holds no journal: give the data folder of an acceptor, such as data/acceptor-1`
+      ? `${folder} holds no journal: give the data directory of an acceptor, such as data/acceptor-1`
       : `${folder} belongs to an acceptor whose journal has not begun`,
   );
 }

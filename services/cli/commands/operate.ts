@@ -24,13 +24,13 @@ export async function moveLeader(log: string, proposer: string, context: Context
       `${showName(log)} is led by proposer ${leader} at ballot ${ballot ?? '–'}` +
         (from === undefined ? '' : from === leader ? ', as before' : ` (before: proposer ${from})`),
     );
-  if (from !== leader && (await untilInterrupted(areLearnersSilent(context), context.io.signal)) === true)
+  if (from !== leader && (await untilInterrupted(areLearnersUnreachable(context), context.io.signal)) === true)
     context.io.err('no learner answers: if this log has values, its new leader may take no more until one is back');
   return OK;
 }
 
 /** False also if the endpoints name none, or DNS does not answer. */
-async function areLearnersSilent(context: Context): Promise<boolean> {
+async function areLearnersUnreachable(context: Context): Promise<boolean> {
   if (context.endpoints.notFound.get('learner')?.cause instanceof NoAnswer) return false;
   const request = { header: clientHeader() };
   return askAny(context, 'learner', LearnerServiceService.status, request, { repeatable: true }).then(

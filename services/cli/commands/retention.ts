@@ -22,7 +22,7 @@ export interface RetentionOptions {
 }
 
 const MACHINE = 'retention';
-/** The command has taken effect, so a silent learner must not hold up its end for long. Milliseconds. */
+/** The command has taken effect, so an unreachable learner must not hold up its end for long. Milliseconds. */
 const BRIEF_MS = 2_000;
 
 export async function trimLog(log: string, { below }: RetentionOptions, context: Context): Promise<number> {

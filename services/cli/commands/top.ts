@@ -18,7 +18,6 @@ export interface TopOptions extends CommonOptions {
   readonly interval?: string;
 }
 
-const INTERVAL_MS = DEFAULT_TIMING.tickMs;
 /** Logs that are looked at. */
 const LOGS_MAX = 1_000;
 /** Where there is no terminal to ask. */
@@ -28,7 +27,9 @@ const ROWS = 24;
 export async function top(options: TopOptions, context: Context): Promise<number> {
   const { io, json } = context;
   const intervalMs =
-    options.interval === undefined ? INTERVAL_MS : parseDuration(options.interval, '--interval', 100, 3_600_000);
+    options.interval === undefined
+      ? DEFAULT_TIMING.tickMs
+      : parseDuration(options.interval, '--interval', 100, 3_600_000);
   const { screen } = io;
   if (screen !== undefined && !json && options.once !== true) return live(options, context, intervalMs, screen);
   let before = await sample(options, context, intervalMs);
@@ -78,7 +79,7 @@ async function sample(options: TopOptions, context: Context, intervalMs: number)
   // Members come and go: who listens is found out each time. One that hangs must not hold up the next screen for long.
   const { endpoints } = await contextOf(options, context.io);
   const isPatient = options.once === true && options.timeout !== undefined;
-  const timeoutMs = Math.min(context.timeoutMs, isPatient ? Infinity : Math.max(intervalMs, INTERVAL_MS));
+  const timeoutMs = Math.min(context.timeoutMs, isPatient ? Infinity : Math.max(intervalMs, DEFAULT_TIMING.tickMs));
   // Most members answer at once, however long the wait for another one is.
   const at = performance.now();
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });

@@ -1,17 +1,17 @@
 /** The authority of a cluster and the certificates of its holders: made where they are missing, and renewed before they expire. */
 import { X509Certificate, createHash, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { DAY_MS, clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
 import { isSignedBy } from '../../../shared/rpc/tls/chain.ts';
 import type { InitRecord } from '../../../shared/ops/init.ts';
 import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
 import type { Pair } from '../../../shared/ops/cert/authority.ts';
 import { domainOf } from '../../../shared/ops/cert/names.ts';
-import { clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
 import { AUTHORITY } from './site.ts';
 import type { Files, Holder, Site } from './site.ts';
 
 /** A certificate with less time left is renewed. Milliseconds. */
-const RENEW_MS = 120 * 86_400_000;
+const RENEW_MS = 120 * DAY_MS;
 
 /** Leaves all certificates alone if there are some and no authority: those are the operator's own. */
 export async function provideCertificates(site: Site, record: InitRecord, say: (line: string) => void): Promise<void> {

@@ -65,7 +65,7 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
 export async function holdFolder(folder: string): ReturnType<typeof lockToRead> {
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw new UsageError(
-      `${folder} is not a folder: give the data folder of a stopped learner, such as data/learner-1`,
+      `${folder} is not a folder: give the data directory of a stopped learner, such as data/learner-1`,
     );
   requireComplete(folder);
   // Before the lock, which would leave a trace in a folder that is none of ours.

@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
+import { z } from 'zod';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import { HOST } from '../../../shared/client/local-ports.ts';
 import { readTls } from '../../../shared/client/addresses.ts';
@@ -15,8 +16,11 @@ import type { Log } from '../../../shared/base/log.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { findEndpoints } from '../../../shared/ops/endpoints.ts';
 import { readRecording } from '../../../shared/ops/trace/recording.ts';
+import type { Api } from '../api/index.ts';
+import type { OverviewApi } from '../api/overview.ts';
+import type { ProposalsApi } from '../api/proposals.ts';
 import type { Right } from '../api/protocol.ts';
-import type { Session } from '../api/session.ts';
+import type { Session, SessionApi } from '../api/session.ts';
 import { Answers, LIMITS } from './answer.ts';
 import type { Limits } from './answer.ts';
 import { errorOf, sendError } from './failure.ts';
@@ -25,9 +29,12 @@ import { serverFor, usersOf } from './listener.ts';
 import type { Https } from './listener.ts';
 import { loginOf } from './login.ts';
 import type { Login, User } from './login.ts';
-import { liveOverview } from './overview.ts';
-import type { AnyRoute, Processes, Setting } from './route.ts';
-import { allRoutes, recordingRoutes } from './routes.ts';
+import { membersRoutes } from './members.ts';
+import { liveOverview, overviewRoutes } from './overview.ts';
+import { playRoutes } from './play.ts';
+import { proposalsRoutes } from './proposals.ts';
+import type { AnyRoute, Processes, Routes, Setting } from './route.ts';
+import { storeRoutes } from './store.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
 import { givenSecret, operate } from '../../../shared/ops/credential.ts';
 import { memo } from '../../../shared/process/memo.ts';
@@ -255,4 +262,22 @@ function readPage(folder: string, name: string): Promise<Buffer> {
     const { code = '' } = error as NodeJS.ErrnoException;
     throw new SynodError('UNAVAILABLE', `${name} of the page cannot be read (${code}): build it with npm run build`);
   });
+}
+
+/** The others are not even made for a recording: the store would find a local cluster by itself. */
+export function recordingRoutes(setting: Setting, session: Session): Routes<SessionApi & OverviewApi & ProposalsApi> {
+  return {
+    session: { kind: 'query', input: z.strictObject({}), run: () => Promise.resolve(session) },
+    ...overviewRoutes(setting),
+    ...proposalsRoutes(setting),
+  };
+}
+
+export function allRoutes(setting: Setting, session: Session): Routes<Api> {
+  return {
+    ...recordingRoutes(setting, session),
+    ...storeRoutes(setting),
+    ...membersRoutes(setting),
+    ...playRoutes(setting),
+  };
 }

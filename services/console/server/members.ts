@@ -21,8 +21,7 @@ import { changes } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
-/** Between two values of a feed, and between two questions for what the overview does not have. */
-const FEED_MS = DEFAULT_TIMING.tickMs;
+/** Between two questions for what the overview does not have. */
 const FACTS_MS = 2 * DEFAULT_TIMING.tickMs;
 
 const ID = z.int().min(1).max(65_535);
@@ -57,12 +56,13 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
     'members.all': {
       kind: 'feed',
       input: z.strictObject({}),
-      run: (_, { signal }) => changes(FEED_MS, picture, signal),
+      run: (_, { signal }) => changes(DEFAULT_TIMING.tickMs, picture, signal),
     },
     'members.one': {
       kind: 'feed',
       input: z.strictObject({ name: z.string().max(100), at: z.string().max(300).optional() }),
-      run: ({ name, at }, { signal }) => changes(FEED_MS, async () => memberIn(await look(), name, at), signal),
+      run: ({ name, at }, { signal }) =>
+        changes(DEFAULT_TIMING.tickMs, async () => memberIn(await look(), name, at), signal),
     },
     'members.whatIf': {
       kind: 'query',

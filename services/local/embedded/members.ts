@@ -210,7 +210,7 @@ function inWords(error: unknown, data: string | undefined): unknown {
 const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
 
 /**
- * An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of
+ * An acceptor's advice is for an operator. Here the others do not run, and "the data directory" would be taken for that of
  * the whole cluster.
  */
 function withWayOut(error: unknown, data: string | undefined): unknown {

@@ -45,10 +45,10 @@ const FRAME_BYTES = 1024 * 1024;
  * start. Milliseconds.
  */
 const EMPTY_FRAME_MS = 250;
-/** Every fourth of them carries a pulse, which measures the round trip. */
-const PULSE_EVERY = 4;
-/** Three pulses. A connection that was cut stands much longer. Milliseconds. */
-const SILENT_MS = 3 * PULSE_EVERY * EMPTY_FRAME_MS;
+/** Every fourth of them carries a heartbeat, which measures the round trip. */
+const HEARTBEAT_EVERY = 4;
+/** Three heartbeats. A connection that was cut stands much longer. Milliseconds. */
+const UNREACHABLE_MS = 3 * HEARTBEAT_EVERY * EMPTY_FRAME_MS;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
@@ -67,8 +67,8 @@ export class AcceptorLinks {
     for (const { stream } of this.#links) stream.start();
     let frames = 0;
     this.#stopEmptyFrames = everyMs(this.#ports.clock, EMPTY_FRAME_MS, () => {
-      const hasPulse = frames++ % PULSE_EVERY === 0;
-      for (const { member, stream } of this.#links) stream.send(hasPulse ? member.pulse() : encodeToAcceptor([]));
+      const hasHeartbeat = frames++ % HEARTBEAT_EVERY === 0;
+      for (const { member, stream } of this.#links) stream.send(hasHeartbeat ? member.pulse() : encodeToAcceptor([]));
     });
   }
 
@@ -110,10 +110,11 @@ export class AcceptorLinks {
     return mask;
   }
 
-  /** Like `connected`, without those that have stopped answering pulses. */
+  /** Like `connected`, without those that have stopped answering heartbeats. */
   get heard(): number {
     let mask = this.connected;
-    for (const { member, position } of this.#links) if (member.hasFallenSilent(SILENT_MS)) mask &= ~(1 << position);
+    for (const { member, position } of this.#links)
+      if (member.isUnreachableFor(UNREACHABLE_MS)) mask &= ~(1 << position);
     return mask;
   }
 

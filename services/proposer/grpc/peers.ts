@@ -199,7 +199,7 @@ export class PeerLinks {
   }
 
   /**
-   * Such a peer must count as silent. Otherwise proposals would wait for it to lead, and it would never hear of them.
+   * Such a peer must count as unreachable. Otherwise proposals would wait for it to lead, and it would never hear of them.
    */
   #isUncallable(id: number): boolean {
     const peer = this.#peers.get(id);

@@ -43,7 +43,7 @@ export function progressOf(view: View, chosen: Configuration = view.present): Pr
   const members = present.members.map((member): MemberProgress => {
     const standing = standingOf(view, member);
     const isNew = previous !== undefined && positionIn(chosen, member) >= 0 && positionIn(previous, member) < 0;
-    const { copied = 0, logs = 0, trouble } = standing ?? { trouble: whySilent(view, member) };
+    const { copied = 0, logs = 0, trouble } = standing ?? { trouble: whyUnreachable(view, member) };
     return { acceptor: member.acceptor, isNew, state: stateOf(standing, present), copied, logs, trouble };
   });
   if (present.number < chosen.number) return { stage: 'agreed', members: [] };
@@ -91,7 +91,7 @@ function standingOf({ standings }: View, member: ConfigurationMember): Standing 
 }
 
 /** Waiting for a member whose disk was lost would never end. */
-function whySilent({ standings, history }: View, { acceptor }: ConfigurationMember): string {
+function whyUnreachable({ standings, history }: View, { acceptor }: ConfigurationMember): string {
   const known = history.flatMap(({ members }) => members.map(({ disk }) => disk));
   if (!standings.some((each) => each.acceptor === acceptor && !known.includes(each.disk))) return '';
   return `it runs on another disk; if the original disk is lost, run synodctl acceptor replace ${acceptor}`;

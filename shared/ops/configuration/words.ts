@@ -14,7 +14,7 @@ import type { MemberProgress, Progress, View } from './progress.ts';
 /** After so long without progress, the reasons are shown. */
 const STALLED_MS = DEFAULT_TIMING.callMs;
 
-/** How many acceptors can be lost, whichever they are, besides the silent ones, with elections and writes going on. −1: no quorum. */
+/** How many acceptors can be lost, whichever they are, besides the unreachable ones, with elections and writes going on. −1: no quorum. */
 export function lossesOf(configuration: Configuration, silent: readonly number[] = []): number {
   const quorum = quorumOf(configuration);
   const up = idsOf(configuration).reduce((set, id, at) => (silent.includes(id) ? set : set | (1 << at)), 0);
@@ -200,7 +200,7 @@ function copyingText(copied: number, logs: number): string {
 
 /** A cluster of `npm start`. */
 export interface Local {
-  /** Its data folder, if that is known. */
+  /** Its data directory, if that is known. */
   readonly data: string | undefined;
 }
 
@@ -236,7 +236,7 @@ function leftLocally(left: readonly number[], first: readonly number[], { data }
   const folders = further.map((id) => join(data ?? '', `acceptor-${id}`)).join(' and ');
   return [
     further.length > 0 &&
-      `You can delete ${folders}${data === undefined ? ' in the data folder' : ''}. ${START} then stops ${names(further)}.`,
+      `You can delete ${folders}${data === undefined ? ' in the data directory' : ''}. ${START} then stops ${names(further)}.`,
     staying.length > 0 &&
       `${START} keeps ${names(staying)} running as ${staying.length === 1 ? 'a spare' : 'spares'}: it always runs the first acceptors.`,
   ].filter((line) => line !== false);

@@ -226,8 +226,14 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** R13: the last slot with a vote, for a read index. */
   #onQuestion(to: string, { log, id }: TipQuestion): void {
-    const tip = this.state.isEnded(log) ? ENDED_TIP : (this.state.logs.get(log)?.highest ?? -1);
-    const message = { kind: 'tip', log, id, tip, ...(id === PROBE_ID && { learners: this.state.learners }) } as const;
+    const readIndex = this.state.isEnded(log) ? ENDED_TIP : (this.state.logs.get(log)?.highest ?? -1);
+    const message = {
+      kind: 'tip',
+      log,
+      id,
+      tip: readIndex,
+      ...(id === PROBE_ID && { learners: this.state.learners }),
+    } as const;
     this.#out.push({ kind: 'reply-tip', to, message });
   }
 

@@ -169,7 +169,7 @@ export class LeaderFlights {
   }
 
   /** Whether the pipeline takes one more batch. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { pipeline, batchValuesMax } = this.#ctx.options;
     if (this.#all.length * LIMITS.valueBytesMax >= OPEN_BYTES_MAX && bytesOf(this.#all) >= OPEN_BYTES_MAX) return false;
     return this.#all.length < pipeline && this.#next + batchValuesMax <= this.#watermark + LIMITS.slotsAheadMax;

@@ -182,7 +182,7 @@ export class Phase2 {
   pump(queue: Fifo<Proposal>): void {
     if (this.#isResting && queue.length > 0) this.#askSessions();
     if (this.#admission === undefined || this.#isResigning) return;
-    while (queue.length > 0 && this.#flights.hasRoom) this.#sendBatch(queue, this.#admission);
+    while (queue.length > 0 && this.#flights.hasCapacity) this.#sendBatch(queue, this.#admission);
   }
 
   /**
@@ -296,7 +296,7 @@ export class Phase2 {
    */
   #fillUpTo(end: number): void {
     const count = Math.min(end - this.next, this.#wantedBelow - this.next, this.#ctx.options.batchValuesMax);
-    if (count <= 0 || this.#isResigning || !this.#flights.hasRoom) return;
+    if (count <= 0 || this.#isResigning || !this.#flights.hasCapacity) return;
     const { noOp } = this.#ctx;
     note(this.#ctx, { kind: 'no-op', log: this.#log, first: this.next, count });
     const flight = this.#send(Batch.of(new Array<Uint8Array>(count).fill(noOp)), undefined);

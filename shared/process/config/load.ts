@@ -6,8 +6,8 @@
 import { readFileSync } from 'node:fs';
 import { parse as parseYaml, YAMLError } from 'yaml';
 import type { z } from 'zod';
+import { distance } from 'fastest-levenshtein';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { nearest } from './nearest.ts';
 import type { Meta } from './values.ts';
 
 export interface LoadOptions {
@@ -241,4 +241,21 @@ export function helpText(schema: z.ZodObject, options: Pick<LoadOptions, 'name' 
   rows.push(`  --config FILE\n        A YAML file with settings by name (trim.holders: 2, or nested); SYNOD_CONFIG`);
   rows.push('  --help\n        This text');
   return `${options.name}: ${options.summary}\n\nFlags win over environment variables, these over the file, that over defaults.\n\n${rows.join('\n')}\n`;
+}
+
+/**
+ * The known word that a slip was probably meant to be, or undefined when none is near: at most one edit in three
+ * letters. Two letters that changed places are two edits.
+ */
+export function nearest(word: string, known: readonly string[]): string | undefined {
+  let best: string | undefined;
+  let bestEdits = Math.max(2, Math.min(4, Math.floor(word.length / 3))) + 1;
+  for (const candidate of known) {
+    const edits = distance(word.toLowerCase(), candidate.toLowerCase());
+    if (edits < bestEdits) {
+      best = candidate;
+      bestEdits = edits;
+    }
+  }
+  return best;
 }

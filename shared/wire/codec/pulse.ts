@@ -1,4 +1,4 @@
-/** Pulses on the streams to an acceptor (`SessionRequest.pulse`). They tell who hears whom. */
+/** Heartbeats on the streams to an acceptor (`SessionRequest.pulse`). They tell who hears whom. */
 import { SessionRequest } from '../gen/synod/v1/acceptor.ts';
 import { asBuffer } from './fields.ts';
 
@@ -23,7 +23,7 @@ interface AcceptorFrame extends Pulsed {
   readonly position?: number;
 }
 
-/** The pulse of an acceptor's frame, if it has one, and whether the frame holds nothing else. */
+/** The heartbeat of an acceptor's frame, if it has one, and whether the frame holds nothing else. */
 export function pulseOf(frame: AcceptorFrame): { readonly value: number; readonly isAlone: boolean } | undefined {
   const { pulse, welcome, messages, configuration, position = -1 } = frame;
   if (pulse === undefined) return undefined;

@@ -112,7 +112,7 @@ function localClaim(): object[] {
     const pod = cluster.pods.find(({ name }) => name === `synod-acceptor-${id}`);
     return pod === undefined ? '' : (await pod.probe(pod.container.readinessProbe)).text;
   }
-  const isSpare = async (id: number): Promise<boolean> => (await said(id)).includes('synodctl acceptor replace');
+  const isStandby = async (id: number): Promise<boolean> => (await said(id)).includes('synodctl acceptor replace');
 
   /** The ids in the newest configuration that a proposer has logged. */
   const members = (): string =>
@@ -129,7 +129,7 @@ function localClaim(): object[] {
   async function loseDisk(id: number): Promise<void> {
     await kubectl(`delete pvc data-synod-acceptor-${id} --wait=false`);
     await kubectl(`delete pod synod-acceptor-${id}`);
-    await until(`acceptor ${id} is a spare`, () => isSpare(id));
+    await until(`acceptor ${id} is a spare`, () => isStandby(id));
   }
 
   /** Only asks whether acceptor 1 may be evicted, as a drain would. */

@@ -245,7 +245,7 @@ described('pods', () => {
       expect(seen).not.toContain(200);
     }
 
-    /** A spare runs, is not ready, and says what would make it a member. */
+    /** A standby runs, is not ready, and says what would make it a member. */
     async function waits(pod: Pod): Promise<void> {
       await eventually('it is a spare', async () => {
         const { status, text } = await pod.probe(pod.container.readinessProbe);
@@ -298,7 +298,7 @@ described('pods', () => {
       const pod = cluster.start('acceptor', 2, { env });
       await refused(pod);
       expect(sentence(pod.terminationMessage)).toContain(
-        `the data folder belongs to cluster ${id}, and this process is of cluster other`,
+        `the data directory belongs to cluster ${id}, and this process is of cluster other`,
       );
       expect(contents(folder)).toEqual(before);
       // Control: with its own settings it starts.
@@ -324,7 +324,9 @@ described('pods', () => {
     test('a claim that another pod has: it is held by that one', async () => {
       const twin = cluster.start('acceptor', 1, { host: 202, unnamed: true });
       await refused(twin);
-      expect(sentence(twin.terminationMessage)).toBe('another process uses the data folder /data/synod; stop it first');
+      expect(sentence(twin.terminationMessage)).toBe(
+        'another process uses the data directory /data/synod; stop it first',
+      );
     });
   });
 
@@ -338,7 +340,7 @@ described('pods', () => {
     cluster.startMembers();
     const waits = async (pod: Pod): Promise<boolean> => {
       const { status, text } = await pod.probe(pod.container.readinessProbe);
-      return status === 503 && text.includes('start the acceptors with their data folders');
+      return status === 503 && text.includes('start the acceptors with their data directories');
     };
     const acceptors = [1, 2, 3].map((id) => cluster.pod('acceptor', id));
     for (const pod of acceptors) await eventually(`${pod.name} says why it waits`, () => waits(pod));

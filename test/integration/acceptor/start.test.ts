@@ -255,7 +255,7 @@ describe('a disk that is not what it was', () => {
   });
 });
 
-describe('a data folder', () => {
+describe('a data directory', () => {
   function folder(): string {
     const path = mkdtempSync(join(tmpdir(), 'synod-acceptor-'));
     cleanups.push(() => {
@@ -267,7 +267,7 @@ describe('a data folder', () => {
   test('serves one process at a time', async () => {
     const path = join(folder(), 'data');
     const data = await openData(path);
-    await expect(openData(path)).rejects.toThrow('another process uses the data folder');
+    await expect(openData(path)).rejects.toThrow('another process uses the data directory');
     await data.release();
     await (await openData(path)).release();
   });

@@ -13,7 +13,7 @@ import { connect } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { connect as connectTo } from '../../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 
 const REFUSED = {
   code: 'FAILED_PRECONDITION',
@@ -21,11 +21,11 @@ const REFUSED = {
   message: expect.stringMatching(/for cluster "a", and this is "b".*connect again/),
 };
 
-let a: TestCluster;
-let b: TestCluster;
+let a: InProcessCluster;
+let b: InProcessCluster;
 let synod: SynodClient;
 beforeAll(async () => {
-  [a, b] = [await TestCluster.start({ id: 'a' }), await TestCluster.start({ id: 'b' })];
+  [a, b] = [await InProcessCluster.start({ id: 'a' }), await InProcessCluster.start({ id: 'b' })];
   await Promise.all([a.startProposer(1), b.startProposer(1)]);
 });
 afterEach(() => {
@@ -35,7 +35,7 @@ afterAll(async () => {
   await Promise.all([a.end(), b.end()]);
 });
 
-const clientOf = (proposers: TestCluster, learners: TestCluster): SynodClient =>
+const clientOf = (proposers: InProcessCluster, learners: InProcessCluster): SynodClient =>
   connect({ proposers: [proposers.addressOf(1)], learners: [learners.at('learners', 1)], timeoutMs: 120_000 });
 
 const WRITES: [string, () => Promise<unknown>][] = [
@@ -74,7 +74,7 @@ test('a call that only fails binds no client', async () => {
 });
 
 /** The cluster that a new client keeps to after a subscription without a message, which ends by itself or is ended. */
-async function afterIdle(cluster: TestCluster, ends: boolean): Promise<string> {
+async function afterIdle(cluster: InProcessCluster, ends: boolean): Promise<string> {
   const { header, towards } = withFirstCluster(clientHeader());
   const connection = connectTo(cluster.at('learners', 1), towards);
   const stream = connection.serverStream(LearnerServiceService.subscribe, { header, log: 'idle', from: 0, all: false });
@@ -90,7 +90,7 @@ test('a subscription to an idle log binds its client, although it gets no messag
 });
 
 test('a learner with a mistyped id binds no subscriber', async () => {
-  const cluster = await TestCluster.start({ id: 'c' });
+  const cluster = await InProcessCluster.start({ id: 'c' });
   try {
     await cluster.stopLearner();
     await cluster.startLearner({ cluster: 'mistyped', data: join(cluster.folder, 'empty') });
@@ -141,7 +141,7 @@ test('the list of stores gives no address of a learner with another cluster id',
     await each.stopLearner();
     await each.startLearner({ 'etcd.listen': '127.0.0.1:0' });
   }
-  const listed = async (...clusters: TestCluster[]): Promise<unknown> => {
+  const listed = async (...clusters: InProcessCluster[]): Promise<unknown> => {
     const lines: string[] = [];
     const io = { out: (line: string) => lines.push(line), err: () => 0, env: {}, signal: new AbortController().signal };
     const endpoints = clusters.map((each) => `learner=${each.at('learners', 1)}`).join();

@@ -6,19 +6,19 @@ import { connect, createServer } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Member } from '../../../shared/host/member.ts';
 import { CachedNames } from '../../support/cached-names.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 
 const nameOf = (role: string, id: number): string => `${role}-${id}.test`;
 
 let names: CachedNames;
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 beforeEach(async () => {
   names = new CachedNames();
   for (const role of ['acceptors', 'proposers', 'learners'])
     for (const id of [1, 2, 3]) names.set(nameOf(role, id), '127.0.0.1');
-  cluster = await TestCluster.startAll({ hostOf: nameOf });
+  cluster = await InProcessCluster.startAll({ hostOf: nameOf });
 });
 afterEach(async () => {
   jest.restoreAllMocks();

@@ -15,10 +15,10 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import { ManualClock } from '../../support/manual-clock.ts';
 import { freePorts } from '../../support/ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { TestCluster as Learners } from '../../support/learner.ts';
+import { LearnerCluster } from '../../support/learner.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { MemoryDisk as LearnerDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 import { cleanUp, cleanups, configOf, follow, proposer, start, to } from '../../support/grpc-acceptors.ts';
 import { getPage } from '../../support/page.ts';
@@ -28,7 +28,7 @@ const CALL = { timeoutMs: 300_000 };
 afterEach(cleanUp);
 
 test('a proposer at another address gives way to the listed one, although it has the acceptors', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await InProcessCluster.start();
   cleanups.push(() => cluster.end());
   const second = await cluster.startProposer(1, { listen: '127.0.0.1:0' });
   // Control: alone it works, as behind a published port that it cannot reach itself.
@@ -43,7 +43,7 @@ test('a proposer at another address gives way to the listed one, although it has
 });
 
 test('a proposer that lists its own address loses its place at acceptors and peers to the one that they list', async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await InProcessCluster.start();
   cleanups.push(() => cluster.end());
   const peer = await cluster.startProposer(2);
   const listen = `127.0.0.1:${String((await freePorts(1))[0])}`;
@@ -58,7 +58,7 @@ test('a proposer that lists its own address loses its place at acceptors and pee
 });
 
 test('a learner takes the stream of the one at the listed address, although another one with its id came first', async () => {
-  const cluster = await Learners.start(2);
+  const cluster = await LearnerCluster.start(2);
   cleanups.push(() => cluster.end());
   const first = await cluster.startLearner(1);
   const stream = cluster.client(first).bidi(LearnerServiceService.compare);
@@ -78,7 +78,7 @@ test('a learner takes the stream of the one at the listed address, although anot
 });
 
 test('a learner on a copy of the disk of a running one ends, and the first one goes on', async () => {
-  const cluster = await Learners.start();
+  const cluster = await LearnerCluster.start();
   cleanups.push(() => cluster.end());
   const identity = { cluster: 'test', learner: '1', disk: 'ab'.repeat(16) };
   const first = await cluster.startLearner(1, {}, await openMemoryStore(new LearnerDisk(), { identity }));

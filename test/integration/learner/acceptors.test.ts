@@ -133,7 +133,7 @@ test('a port in use gets one clear sentence, and the folder is let go', async ()
   );
   const free = learnerSettings.parse({ ...given, listen: local(other ?? 0), learners: `1=${local(other ?? 0)}` });
   const learner = await startLearner(free, ports);
-  await expect(startLearner(taken, ports)).rejects.toThrow(/another process uses the data folder/);
+  await expect(startLearner(taken, ports)).rejects.toThrow(/another process uses the data directory/);
   await learner.stop(600);
   await expect(startLearner({ ...free, cluster: 'other' }, ports)).rejects.toThrow(
     /belongs to learner 1 of cluster test/,

@@ -2,13 +2,13 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 afterEach(() => cluster.end());
 
 test('commands go on when the proposers are killed one after the other, and each takes effect once', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   const log = cluster.learner.node.logs.of(machineLog('counters'));
   const values: number[] = [];
   const add = async (): Promise<void> => {

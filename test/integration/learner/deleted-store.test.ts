@@ -9,11 +9,11 @@ import { MissingLogs } from '../../../services/learner/copy/missing.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 afterEach(async () => {
   jest.restoreAllMocks();
   await cluster.end();
@@ -32,7 +32,7 @@ function store(command: string, name = 'two', ...flags: string[]): Promise<numbe
 }
 
 test('the list of stores shows a time to keep as it was given', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   expect(await store('create', 'two', '--keep-time', '1900ms')).toBe(0);
   const lines: string[] = [];
   expect(await synodctl(['store', 'list'], (line) => lines.push(line))).toBe(0);
@@ -41,7 +41,7 @@ test('the list of stores shows a time to keep as it was given', async () => {
 
 /** Starts a cluster whose learner serves the default store and `two`. */
 async function twoStores(): Promise<{ readonly urls: string[] }> {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   await cluster.stopLearner();
   await cluster.startLearner(SERVING);
   expect(await store('create')).toBe(0);
@@ -86,7 +86,7 @@ test('a learner logs who asks to change the users or roles of a store, and which
 });
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   const log = storeLog(2);
   await cluster.stopLearner();
   await cluster.startLearner(SERVING);
@@ -99,7 +99,7 @@ test('a learner that serves no store ends the log of a deleted one, too', async 
 });
 
 test('the log of a deleted store is ended also if the learner only lacks it', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   // Nobody serves the store, so nothing is written to its log.
   expect([await store('create'), await store('delete')]).toEqual([0, 0]);
   jest.spyOn(MissingLogs.prototype, 'all').mockReturnValue([storeLog(2)]);
@@ -107,7 +107,7 @@ test('the log of a deleted store is ended also if the learner only lacks it', as
 });
 
 test('stores open and close while the log of a deleted one cannot be ended', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   await cluster.stopLearner();
   const { of } = ReplicatedLogs.prototype;
   let ends = 0;
@@ -128,7 +128,7 @@ test('stores open and close while the log of a deleted one cannot be ended', asy
 });
 
 test('a store that is half full is compacted by its known limits, but only if no learner has the list of stores', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   await cluster.stopLearner();
   const limited = jest.spyOn(StoreServer.prototype, 'limit');
   await cluster.startLearner(SERVING);
@@ -157,7 +157,7 @@ test('a store that is half full is compacted by its known limits, but only if no
 });
 
 test('a store that never begins holds up neither the start nor the next store', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   for (const name of ['lost', 'sound']) expect(await store('create', name)).toBe(0);
   await cluster.stopLearner();
   jest.spyOn(StoreServer.prototype, 'begin').mockReturnValue(new Promise(() => undefined));
@@ -169,7 +169,7 @@ test('a store that never begins holds up neither the start nor the next store', 
 });
 
 test('a store that another learner has begun is served, whatever becomes of the attempt here', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   expect(await store('create')).toBe(0);
   await cluster.stopLearner();
   let fail: (error: Error) => void = () => undefined;
@@ -184,7 +184,7 @@ test('a store that another learner has begun is served, whatever becomes of the 
 });
 
 test('a store whose published address would lie beyond the last port is not served, and the others are', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   for (const name of ['fits', 'beyond']) expect(await store('create', name)).toBe(0);
   await cluster.stopLearner();
   await cluster.startLearner({ ...SERVING, 'etcd.url': 'gateway.example:65520' });
@@ -195,7 +195,7 @@ test('a store whose published address would lie beyond the last port is not serv
 });
 
 test('a learner does not start with an address for stores that its host lacks', async () => {
-  cluster = await TestCluster.start();
+  cluster = await InProcessCluster.start();
   await cluster.stopLearner();
   await expect(cluster.startLearner({ 'etcd.listen': '[fe80::1]:0', 'etcd.insecure': 'true' })).rejects.toThrow(
     '(--etcd-listen)',

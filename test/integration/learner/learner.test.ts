@@ -15,19 +15,19 @@ import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { ReadRequest, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { CLIENT, TestCluster, command, noOp, open } from '../../support/learner.ts';
+import { CLIENT, LearnerCluster, command, noOp, open } from '../../support/learner.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { refusal, refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 let learner: RunningLearner;
 let client: Connection;
 const call = { timeoutMs: 60_000 };
 
 beforeEach(async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   learner = await cluster.startLearner();
   client = cluster.client(learner);
   await until(() => cluster.acceptors.every((a) => a.followers === 1));

@@ -18,17 +18,17 @@ import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { Replica } from '../../../shared/replica/replica.ts';
 import { logsThat, resourcesOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { TestCluster, command, noOp, open } from '../../support/learner.ts';
+import { LearnerCluster, command, noOp, open } from '../../support/learner.ts';
 import { refusal, refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 import { SECRET_HOLDER } from '../../../shared/wire/codec/header.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 let learner: RunningLearner;
 beforeEach(async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   learner = await cluster.startLearner();
 });
 afterEach(async () => {
@@ -92,7 +92,7 @@ test('the stopped log of a state machine from a module can be ended, and that of
 });
 
 test('a learner that lacks the module of a log that another one has is not ready, and says why', async () => {
-  const two = await TestCluster.start(2);
+  const two = await LearnerCluster.start(2);
   const machines = fileURLToPath(new URL('../../../docs/examples/seats.mjs', import.meta.url));
   const pageOf = async (at: RunningLearner): Promise<string> =>
     (await getPage(`http://${at.http}/readyz?verbose`)).text();
@@ -112,7 +112,7 @@ test('a learner that lacks the module of a log that another one has is not ready
 });
 
 test('a state machine gets its first command only once no learner is known to lack it', async () => {
-  const two = await TestCluster.start(2);
+  const two = await LearnerCluster.start(2);
   const machines = fileURLToPath(new URL('../../../docs/examples/seats.mjs', import.meta.url));
   try {
     const first = await two.startLearner(1, { machines });

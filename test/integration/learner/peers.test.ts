@@ -14,12 +14,12 @@ import { LearnerServiceService as service } from '../../../shared/wire/gen/synod
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
-import { TestCluster, command, open } from '../../support/learner.ts';
+import { LearnerCluster, command, open } from '../../support/learner.ts';
 import { refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 afterEach(async () => {
   await cluster.end();
   expect(cluster.fatals).toEqual([]);
@@ -66,7 +66,7 @@ async function doubtOf(learner: RunningLearner): Promise<string> {
 
 describe('digests', () => {
   test('that are equal at two learners make what they hold agreed, and all of it once the log rests', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     await cluster.startLearner(1);
     await cluster.startLearner(2);
     voteMany(100);
@@ -77,7 +77,7 @@ describe('digests', () => {
   });
 
   test('that differ at the end of a log that rests are noticed there, without a fixed slot', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const sound = await cluster.startLearner(1);
     await cluster.startLearner(2, {}, await planted(2));
     voteMany(100);
@@ -86,7 +86,7 @@ describe('digests', () => {
   });
 
   test('that differ at two learners stop the log at both and nothing of it is agreed; other logs go on', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const sound = await cluster.startLearner(1);
     await cluster.startLearner(2, {}, await planted(2));
     voteMany(600);
@@ -106,7 +106,7 @@ describe('digests', () => {
   });
 
   test('that differed at a learner that began again on an empty disk count no more: the log goes on at both', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const sound = await cluster.startLearner(1);
     await cluster.startLearner(2, {}, await planted(2));
     voteMany(600);
@@ -127,7 +127,7 @@ describe('digests', () => {
       expect(await run(['cluster', 'restore', join(cluster.folder, 'learner-1'), ...flags], io)).toBe(0);
       return said.join('\n');
     };
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const sound = await cluster.startLearner(1);
     await cluster.startLearner(2, {}, await planted(2));
     voteMany(100);
@@ -149,7 +149,7 @@ describe('digests', () => {
   test('that differed keep the log stopped through a restart, until the other learner is taken out', async () => {
     const stoppedAt = async (learner: RunningLearner): Promise<number> =>
       (await cluster.client(learner).unary(service.status, { header: undefined }, call)).stoppedLogs;
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const first = await cluster.startLearner(1);
     await cluster.startLearner(2, {}, await planted(2));
     voteMany(100);
@@ -162,7 +162,7 @@ describe('digests', () => {
   });
 
   test('of one among three that differs stop the log at that one, and it goes on at the others', async () => {
-    cluster = await TestCluster.start(3);
+    cluster = await LearnerCluster.start(3);
     const sound = await cluster.startLearner(1);
     await cluster.startLearner(2);
     const third = await cluster.startLearner(3, {}, await planted(3));
@@ -197,7 +197,7 @@ async function pageWhere(learner: RunningLearner, isWanted: (page: Page) => bool
 const diskOf = (page: Page, id: number): string | undefined => page.learners.find((each) => each.id === id)?.disk;
 
 test('a second process with the id of a learner that runs is refused, with both disks (R11)', async () => {
-  cluster = await TestCluster.start(3);
+  cluster = await LearnerCluster.start(3);
   const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];
   voteMany(300);
   const { configuration } = await pageWhere(first, (page) => diskOf(page, 2) === second.store.identity.disk);
@@ -221,7 +221,7 @@ test('a second process with the id of a learner that runs is refused, with both 
 describe('a log that is damaged at every learner', () => {
   /** Two learners have stopped the log; then the first starts on an empty folder. `reason`: of the stop at the second. */
   async function emptied(floor: number): Promise<{ learners: RunningLearner[]; reason: string | undefined }> {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const start = async (): Promise<RunningLearner[]> => [await cluster.startLearner(1), await cluster.startLearner(2)];
     const sound = await start();
     voteMany(700);
@@ -259,7 +259,7 @@ describe('a log that is damaged at every learner', () => {
 });
 
 test('synodctl log --local does not show the stop of a log as its end', async () => {
-  cluster = await TestCluster.start(2);
+  cluster = await LearnerCluster.start(2);
   const learner = await cluster.startLearner(1);
   voteMany(30);
   await until(() => applied(learner) === 30);
@@ -293,7 +293,7 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
 });
 
 test('a local read does not take the slot from which a log is missing for its end', async () => {
-  cluster = await TestCluster.start(1);
+  cluster = await LearnerCluster.start(1);
   const learner = await cluster.startLearner(1);
   voteMany(30);
   await until(() => applied(learner) === 30);
@@ -307,7 +307,7 @@ test('a local read does not take the slot from which a log is missing for its en
 });
 
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {
-  cluster = await TestCluster.start(2);
+  cluster = await LearnerCluster.start(2);
   const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];
   await cluster.stopLearner(1);
   // The third entry leads to learner 2 again.
@@ -330,7 +330,7 @@ test.each([
   ],
   ['the same roster goes on', '1', 400, /\[\+\] acceptors/],
 ])('a learner that meets acceptors of %s', async (_, digit, end, said) => {
-  cluster = await TestCluster.start(1);
+  cluster = await LearnerCluster.start(1);
   const before = await cluster.startLearner(1);
   voteMany(300);
   await until(() => applied(before) === 300);
@@ -349,7 +349,7 @@ async function counted(learner: RunningLearner, line: RegExp): Promise<void> {
 
 describe('a learner that is behind', () => {
   test('takes a snapshot of what lies below the floor, and what follows from the acceptors', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const first = await cluster.startLearner(1);
     voteMany(12_000);
     await until(() => applied(first) === 12_000);
@@ -365,7 +365,7 @@ describe('a learner that is behind', () => {
   }, 30_000);
 
   test('gives a subscriber that came before a log without its first entries the first one that is kept', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const first = await cluster.startLearner(1);
     voteMany(1_000);
     await until(() => applied(first) === 1_000);
@@ -383,7 +383,7 @@ describe('a learner that is behind', () => {
   }, 30_000);
 
   test('takes a short log as chosen batches', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const first = await cluster.startLearner(1);
     voteMany(700);
     await until(() => applied(first) === 700);
@@ -394,7 +394,7 @@ describe('a learner that is behind', () => {
   });
 
   test('stays behind, and says why, when no learner has what the acceptors dropped', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     voteMany(300);
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 300);
     const only = await cluster.startLearner(2);
@@ -408,7 +408,7 @@ describe('a learner that is behind', () => {
   });
 
   test('is not ready until what it copied is on disk: the other one may be replaced then', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     const first = await cluster.startLearner(1);
     voteMany(700);
     await until(() => applied(first) === 700);
@@ -428,7 +428,7 @@ describe('a learner that is behind', () => {
   });
 
   test('is not ready while another learner may have what it lacks, and is once nobody has it', async () => {
-    cluster = await TestCluster.start(2);
+    cluster = await LearnerCluster.start(2);
     voteMany(300);
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 300);
     const first = await cluster.startLearner(1);
@@ -442,7 +442,7 @@ describe('a learner that is behind', () => {
   });
 
   test('is not ready when somebody else answers at the address of the other learner, and has nothing', async () => {
-    cluster = await TestCluster.start(3);
+    cluster = await LearnerCluster.start(3);
     voteMany(300);
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 300);
     const third = await cluster.startLearner(3);

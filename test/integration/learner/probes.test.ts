@@ -6,16 +6,16 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { TestCluster } from '../../support/learner.ts';
+import { LearnerCluster } from '../../support/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const NOT_NAMED = 'copies: no phase-1 quorum of acceptors has named its logs since this start';
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 afterEach(() => cluster.end());
 
 test('a learner is not ready, and takes no command, while a quorum of acceptors leaves its probes unanswered', async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   const clock = new ManualClock();
   cluster.clock = clock;
   const client = cluster.client(await cluster.startLearner());
@@ -54,14 +54,14 @@ test('a learner is not ready, and takes no command, while a quorum of acceptors 
 });
 
 test('votes keep a learner ready while answers are late, but not once acceptors say that they do not hear it', async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   const clock = new ManualClock();
   cluster.clock = clock;
   const learner = await cluster.startLearner();
   const client = cluster.client(learner);
   const status = () => client.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 300_000 });
   let slot = 0;
-  /** In each of so many seconds, the learner gets the pulse, if any, and a vote behind it, from every acceptor. */
+  /** In each of so many seconds, the learner gets the heartbeat, if any, and a vote behind it, from every acceptor. */
   const isDeafAfter = async (seconds: number, pulse?: number): Promise<boolean> => {
     for (const end = slot + seconds; slot < end; slot++) {
       clock.advance(1_000);
@@ -76,7 +76,7 @@ test('votes keep a learner ready while answers are late, but not once acceptors 
   while ((await status()).process?.notReady.includes(NOT_NAMED) === true);
   for (const acceptor of cluster.acceptors) acceptor.losesQuestions = true;
   expect(await isDeafAfter(8, 1)).toBe(false);
-  // One pulse 0 comes after any short pause.
+  // One heartbeat 0 comes after any short pause.
   expect([await isDeafAfter(1, 0), await isDeafAfter(8), await isDeafAfter(1, 1)]).toEqual([false, false, false]);
   expect(await isDeafAfter(3, 0)).toBe(false);
   expect(await isDeafAfter(5, 0)).toBe(true);
@@ -84,7 +84,7 @@ test('votes keep a learner ready while answers are late, but not once acceptors 
 });
 
 test('a learner is not ready before a quorum of acceptors has named its logs, however early they welcome it', async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   const clock = new ManualClock();
   cluster.clock = clock;
   // An answer comes behind the names, so this is how an acceptor looks whose sync takes long.
@@ -99,7 +99,7 @@ test('a learner is not ready before a quorum of acceptors has named its logs, ho
 });
 
 test('a phase-2 quorum does not know all logs: a learner that has heard no more is not ready', async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   const clock = new ManualClock();
   cluster.clock = clock;
   cluster.acceptors[2]!.losesQuestions = true;

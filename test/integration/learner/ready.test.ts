@@ -8,13 +8,13 @@ import { Comparison } from '../../../services/learner/compare/comparison.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { DnsServer } from '../../support/dns-server.ts';
-import { TestCluster, noOp, open } from '../../support/learner.ts';
+import { LearnerCluster, noOp, open } from '../../support/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
 
 const CALL = { timeoutMs: 300_000 };
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 let clock: ManualClock;
 let dns: DnsServer | undefined;
 afterEach(async () => {
@@ -25,7 +25,7 @@ afterEach(async () => {
 });
 
 async function startCluster(): Promise<void> {
-  cluster = await TestCluster.start(2);
+  cluster = await LearnerCluster.start(2);
   clock = new ManualClock();
   cluster.clock = clock;
 }

@@ -2,20 +2,20 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 
 const IDS = [1, 2, 3];
 const DISK = 'dd'.repeat(16);
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 afterEach(() => cluster.end());
 
 test.each([
   ['number', '2'],
   ['disk', DISK],
 ])('acceptors wait for the second of two learners, until learner forget names its %s', async (_, name) => {
-  cluster = await TestCluster.start();
+  cluster = await InProcessCluster.start();
   const learners = `1=${cluster.at('learners', 1)},2=127.0.0.1:1`;
   const acceptors = () => [...cluster.acceptors.values()];
   const restart = async (listed = learners): Promise<void> => {

@@ -21,7 +21,7 @@ import { serialsInCrl } from '../../../shared/rpc/tls/crl.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { getPage } from '../../support/page.ts';
 import { freePorts } from '../../support/ports.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-store-tls-'));
@@ -64,7 +64,7 @@ function mount(version: string, files: Record<string, string>): void {
   renameSync(at('secret', '..data_tmp'), at('secret', '..data'));
 }
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 let ports: number[];
 
 beforeAll(async () => {
@@ -86,7 +86,7 @@ beforeAll(async () => {
   issue('spiffe', '/CN=ann', 'issuing', [...CLIENT, 'subjectAltName=URI:spiffe://test/operator/root']);
   revoke();
   ports = await freePorts(3);
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
 }, 120_000);
 
 afterAll(async () => {

@@ -15,20 +15,20 @@ import type {
   HistoryResponse,
   ProposeWithProgressResponse,
 } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { CLIENT, TestCluster, request } from '../../support/proposer.ts';
+import { CLIENT, InProcessCluster, request } from '../../support/proposer.ts';
 import { refusal } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 
 const CHOSEN = 1;
 const REFUSED = 3;
 const BASIC = 1;
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 let client: SynodClient | undefined;
 
 // Each test has logs of its own.
 beforeAll(async () => {
   // The tests count on the leader that they found, also after a stall of the machine.
-  cluster = await TestCluster.startAll({}, { 'round.timeout': '60s', 'peer.silence.min': '60s' });
+  cluster = await InProcessCluster.startAll({}, { 'round.timeout': '60s', 'peer.silence.min': '60s' });
 });
 afterEach(() => {
   client?.close();

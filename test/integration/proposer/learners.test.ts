@@ -18,16 +18,16 @@ import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { TestCluster, open } from '../../support/learner.ts';
+import { LearnerCluster, open } from '../../support/learner.ts';
 import { until } from '../../support/until.ts';
 import { SECRET } from '../../support/secret.ts';
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 let links: LearnerLinks;
 let posted: ProposerEvent[];
 
 beforeEach(async () => {
-  cluster = await TestCluster.start();
+  cluster = await LearnerCluster.start();
   const learner = await cluster.startLearner();
   await until(() => cluster.acceptors.every((a) => a.followers === 1));
   posted = [];

@@ -16,12 +16,12 @@ import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_servi
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
-import { CLIENT, TestCluster } from '../../support/proposer.ts';
+import { CLIENT, InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 beforeEach(async () => {
-  cluster = await TestCluster.start();
+  cluster = await InProcessCluster.start();
 });
 afterEach(async () => {
   jest.restoreAllMocks();
@@ -55,7 +55,7 @@ describe('acceptors', () => {
   });
 
   test.each([
-    ['does not name itself if a quorum has stopped answering its pulses', [1, 2], undefined],
+    ['does not name itself if a quorum has stopped answering its heartbeats', [1, 2], undefined],
     ['names itself if only one has stopped', [1], 1],
   ])('an idle leader whose connections stand %s', async (_, silent, leader) => {
     const { links, named } = await idleLeader();

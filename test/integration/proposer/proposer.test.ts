@@ -13,16 +13,16 @@ import type {
   ProposeStreamRequest,
   ProposeStreamResponse,
 } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { CLIENT, TestCluster } from '../../support/proposer.ts';
+import { CLIENT, InProcessCluster } from '../../support/proposer.ts';
 import { cutShort, refusal, refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 
 const BASIC = 1;
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 
 beforeEach(async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
 });
 afterEach(async () => {
   await cluster.end();

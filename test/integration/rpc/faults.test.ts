@@ -7,12 +7,12 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { faults } from '../../../shared/client/faults.ts';
 import type { FaultPeer, NewFault } from '../../../shared/client/faults.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { cutShort } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 afterEach(async () => {
   await cluster.end();
   expect(cluster.fatals).toEqual([]);
@@ -35,7 +35,7 @@ async function votesAgain(acceptor: number, log: string): Promise<void> {
 
 describe('an acceptor that is cut off', () => {
   test('gets nothing, and the others go on; healed, it votes again', async () => {
-    cluster = await TestCluster.startAll({ faults: true });
+    cluster = await InProcessCluster.startAll({ faults: true });
     const log = 'a';
     const first = await cluster.propose(1, { log });
     // The control: without a fault its votes are as far as everybody's.
@@ -52,7 +52,7 @@ describe('an acceptor that is cut off', () => {
   }, 30_000);
 
   test('one way: it hears what is sent, and nobody hears it', async () => {
-    cluster = await TestCluster.startAll({ faults: true });
+    cluster = await InProcessCluster.startAll({ faults: true });
     const log = 'b';
     await cluster.propose(1, { log });
     await faults.add(cluster.at('acceptors', 3), { ...CUT, direction: 'out' });
@@ -69,7 +69,7 @@ describe('what a role under test says of itself', () => {
   const page = async (http: string, path: string): Promise<string> => (await getPage(`http://${http}${path}`)).text();
 
   test('Status, /status.json and metrics tell that faults are on, which are in force, and what they took', async () => {
-    cluster = await TestCluster.startAll({ faults: true });
+    cluster = await InProcessCluster.startAll({ faults: true });
     await cluster.propose(1, { log: 'c' });
     const [one, two] = [cluster.proposers.get(1), cluster.acceptors.get(1)];
     await faults.add(cluster.at('proposers', 1), { ...CUT, id: 'seen', peers: [{ role: 'acceptor', id: 1 }] });
@@ -94,7 +94,7 @@ describe('what a role under test says of itself', () => {
   }, 30_000);
 
   test('where faults are off, every call is refused with the setting, outcome none', async () => {
-    cluster = await TestCluster.start();
+    cluster = await InProcessCluster.start();
     await cluster.startProposer(1);
     for (const role of ['acceptors', 'proposers', 'learners'] as const) {
       const refused = { code: 'FAILED_PRECONDITION', outcome: 'none', message: expect.stringContaining('--faults') };

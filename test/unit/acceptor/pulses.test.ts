@@ -1,4 +1,4 @@
-/** Goal: pulses cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
+/** Goal: heartbeats cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
 import { EventEmitter } from 'node:events';
 import { expect, test } from '@jest/globals';
 import { MemberStream } from '../../../shared/host/member.ts';

@@ -47,7 +47,7 @@ function opened({ configuration = first, votesAt = 0 } = {}) {
   stream.open((each) => sessions.open(each)).write(encodeSessionHello({ ...header, incarnation: 'a'.repeat(16) }));
   const accept = (slot: number): void =>
     sessions.reply('s0', { kind: 'accepted', log: 'a', ballot: classic(1), first: slot, count: 1 });
-  return { clock, sessions, stream, frames, accept, pulses: () => frames.flatMap(({ pulse }) => pulse ?? []) };
+  return { clock, sessions, stream, frames, accept, heartbeats: () => frames.flatMap(({ pulse }) => pulse ?? []) };
 }
 
 describe('a hello that comes before the acceptor votes', () => {
@@ -71,20 +71,20 @@ describe('a hello that comes before the acceptor votes', () => {
 
 describe('heartbeats', () => {
   test('are not sent to a member that sent none', () => {
-    const { clock, pulses } = opened();
+    const { clock, heartbeats } = opened();
     clock.advance(60_000);
-    expect([pulses(), clock.waiting]).toEqual([[], 0]);
+    expect([heartbeats(), clock.waiting]).toEqual([[], 0]);
   });
 
   test('are sent back; the acceptor sends its own while none comes, and none after the end', () => {
-    const { clock, stream, pulses } = opened();
+    const { clock, stream, heartbeats } = opened();
     for (const pulse of [7, 8]) {
       stream.write(encodePulse(pulse));
       clock.advance(1_000);
     }
     clock.advance(2_000);
     stream.cancel();
-    expect([pulses(), clock.waiting]).toEqual([[7, 8, 0, 0], 0]);
+    expect([heartbeats(), clock.waiting]).toEqual([[7, 8, 0, 0], 0]);
   });
 
   test('do not pile up for a member that does not read', () => {

@@ -1,4 +1,4 @@
-/** Goal: the commands that synodctl advises for a spare give it an address that lasts. Method: the answers of DNS are given. */
+/** Goal: the commands that synodctl advises for a standby give it an address that lasts. Method: the answers of DNS are given. */
 import { expect, test } from '@jest/globals';
 import { standbyAdvice } from '../../../services/cli/commands/standbys.ts';
 import type { Context } from '../../../services/cli/context.ts';

@@ -4,7 +4,7 @@
  */
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { Beat, Hurt } from '../../../services/console/api/play.ts';
-import { Audience } from '../../../services/console/server/play/audience.ts';
+import { Audience } from '../../../services/console/server/play.ts';
 import { Hurts } from '../../../services/console/server/play/hurts.ts';
 import { hintOf, outcomeOf, seatsOf, stepAfter } from '../../../services/console/server/play/task.ts';
 import type { Seats } from '../../../services/console/server/play/task.ts';

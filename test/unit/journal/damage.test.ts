@@ -244,7 +244,7 @@ describe('records and segments in the wrong place', () => {
     ['disk', { cluster: 'test', acceptor: 1, disk: 'f'.repeat(32) }],
   ])('the journal of another %s is refused', async (_, identity) => {
     const disk = await longJournal({ identity });
-    await expect(open(disk, { create: false })).rejects.toThrow(/belongs to another journal.*its own data folder/);
+    await expect(open(disk, { create: false })).rejects.toThrow(/belongs to another journal.*its own data directory/);
     const mixed = await longJournal();
     mixed.put('0000000001.seg', disk.bytesOf('0000000001.seg'));
     expect(await refusal(mixed)).toBe('foreign');

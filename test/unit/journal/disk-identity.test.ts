@@ -12,7 +12,7 @@ const never = (): string => {
 };
 const NAMES = ['identity.json', 'identity.copy.json'];
 
-describe('the disk identity of a data folder', () => {
+describe('the disk identity of a data directory', () => {
   test('a disk id is drawn once, in the empty folder, and kept (R5)', async () => {
     const disk = new MemoryDisk();
     const identity = await openDiskIdentity(disk, owner, draw);

@@ -108,7 +108,7 @@ async function holder(name: string): Promise<ChildProcess> {
 describe('the lock of a folder', () => {
   test('a second taker is refused until the first lets go', async () => {
     const first = await lockFolder(folder);
-    await expect(lockFolder(folder)).rejects.toThrow(/another process uses the data folder .*stop it first/);
+    await expect(lockFolder(folder)).rejects.toThrow(/another process uses the data directory .*stop it first/);
     await first.release();
     const second = await lockFolder(folder);
     await second.release();
@@ -164,7 +164,7 @@ describe('the lock of a folder', () => {
   test('one that another start has taken for dead gives up', async () => {
     const locking = lockFolder(folder);
     fs.rmSync(join(folder, fs.readdirSync(folder)[0]!));
-    await expect(locking).rejects.toThrow('another process uses the data folder');
+    await expect(locking).rejects.toThrow('another process uses the data directory');
   });
 
   test('a path that is longer than a socket address is locked all the same', async () => {

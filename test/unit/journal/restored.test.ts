@@ -152,7 +152,7 @@ describe('the folder of a restored acceptor', () => {
   test('is not made where anything is already', async () => {
     await writeRestored(disk, plan({ a: 1 }));
     const before = await disk.list();
-    await expect(writeRestored(disk, plan({ a: 2 }))).rejects.toThrow('the data folder is not empty');
+    await expect(writeRestored(disk, plan({ a: 2 }))).rejects.toThrow('the data directory is not empty');
     expect(await disk.list()).toEqual(before);
     expect(ask(await readBack(disk), prepare('a', 0))).toMatchObject({ floor: 1 });
   });

@@ -175,7 +175,7 @@ describe('a replaced learner', () => {
     expect(isEnded).not.toHaveBeenCalled();
   });
 
-  test('asks a learner again as soon as it connects, because its data folder may be back, and is not ready meanwhile', async () => {
+  test('asks a learner again as soon as it connects, because its data directory may be back, and is not ready meanwhile', async () => {
     const disk = new MemoryDisk();
     const { learners } = await withOne(undefined, disk);
     await learners.start(1);

@@ -121,7 +121,7 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   const lock = join(folder, 'supervisor.lock');
   // As it looks from another pid namespace.
   writeFileSync(lock, '1 7000 other\n');
-  await expect(startAndStop()).rejects.toThrow('another process uses the data folder');
+  await expect(startAndStop()).rejects.toThrow('another process uses the data directory');
   expect(readFileSync(lock, 'utf8')).toBe('1 7000 other\n');
   await first.release();
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });

@@ -124,7 +124,7 @@ test.each([
   const ctx = context();
   const flights = new LeaderFlights({ ...ctx, options: { ...ctx.options, pipeline: 1_000 } }, classic(1), 0);
   const values = Batch.of([new Uint8Array(bytes)]);
-  while (flights.hasRoom) flights.add(values, undefined);
+  while (flights.hasCapacity) flights.add(values, undefined);
   expect(flights.all.length).toBe(count);
 });
 

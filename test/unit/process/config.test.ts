@@ -3,8 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { learnerSettings } from '../../../services/learner/config.ts';
 import { addressBook, commonSettings, dataFolder, httpAddress } from '../../../shared/host/settings.ts';
-import { ConfigError, loadConfig } from '../../../shared/process/config/load.ts';
-import { nearest } from '../../../shared/process/config/nearest.ts';
+import { ConfigError, loadConfig, nearest } from '../../../shared/process/config/load.ts';
 import {
   choice,
   duration,

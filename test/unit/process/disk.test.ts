@@ -48,10 +48,10 @@ test('a folder is made with those above it, for its owner alone', () => {
   expect(() => makeFolder(join(folder, 'file', 'x'))).toThrow(/ENOTDIR/);
 });
 
-test('a data folder where the system makes none is refused, and not tried for ever', async () => {
+test('a data directory where the system makes none is refused, and not tried for ever', async () => {
   await expect(openFolder('/proc/synod/data')).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
-    message: expect.stringContaining('the data folder /proc/synod/data cannot be made') as unknown,
+    message: expect.stringContaining('the data directory /proc/synod/data cannot be made') as unknown,
   });
 });
 

@@ -148,14 +148,14 @@ function wordsOf(verb: Verb, id: string): readonly [title: string, hint: string]
     replace: [
       t(`Replace acceptor ${id}`, `替换接受者 ${id}`),
       t(
-        'For an acceptor whose disk is lost. Start it with an empty data folder first.',
+        'For an acceptor whose disk is lost. Start it with an empty data directory first.',
         '用于磁盘已丢失的接受者。请先用空的数据目录启动它。',
       ),
     ],
     add: [
       t('Add an acceptor', '添加接受者'),
       t(
-        'Start it first, with an empty data folder and the settings of the others.',
+        'Start it first, with an empty data directory and the settings of the others.',
         '请先用空的数据目录和其他接受者的设置启动它。',
       ),
     ],

@@ -19,7 +19,7 @@ export function Answer<T>({
   const { value, failure } = loaded;
   if (value !== undefined || failure === undefined || failure.isOwn === true)
     return <Await loaded={loaded}>{children}</Await>;
-  const isSilent = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(failure.code);
+  const isUnreachable = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(failure.code);
   const refusals: Readonly<Record<string, string>> = {
     UNAUTHENTICATED: t('The store wants a valid login.', '存储要求有效的登录。'),
     PERMISSION_DENIED: t(
@@ -27,14 +27,16 @@ export function Answer<T>({
       '控制台的用户无权读取全部内容。请搜索它有权读取的前缀。',
     ),
   };
-  const other = isSilent ? t('The store does not answer.', '存储没有应答。') : t('This cannot be shown.', '无法显示。');
+  const other = isUnreachable
+    ? t('The store does not answer.', '存储没有应答。')
+    : t('This cannot be shown.', '无法显示。');
   return (
     <p class="failed" role="alert">
       <State health="bad">{refusals[failure.code] ?? other}</State>
       <span class="store-wrap" lang="en">
         {failure.message}
       </span>
-      {isSilent && (
+      {isUnreachable && (
         <span>
           {t('Trying again. ', '正在重试。')}
           <a href={linkTo('overview')}>{t('See whether the cluster can decide.', '查看集群能否作出决定。')}</a>

@@ -6,6 +6,7 @@ import type { PeerCertificate } from 'node:tls';
 import { shortened } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import type { TlsFiles } from '../../../../shared/client/index.ts';
+import { DAY_MS } from '../../../../shared/ops/cert/read.ts';
 import { parseHostPort } from '../../../../shared/process/config/values.ts';
 import { SOON_DAYS } from '../../../../shared/rpc/tls/chain.ts';
 import { shakeHands } from '../../../../shared/rpc/tls/handshake.ts';
@@ -14,8 +15,6 @@ import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { Certificate } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
-
-const DAY_MS = 86_400_000;
 
 /** Gives the certificates at these addresses; none without TLS. It remembers only the addresses of the last call. */
 export function certificateReader(): (reach: Reach, addresses: readonly string[]) => Promise<Map<string, Certificate>> {

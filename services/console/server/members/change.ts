@@ -96,7 +96,9 @@ async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Pro
     });
   if ('successor' in plan) return plan;
   const again =
-    wish.verb === 'replace' ? '. To replace a disk once more, start its acceptor with an empty data folder first' : '';
+    wish.verb === 'replace'
+      ? '. To replace a disk once more, start its acceptor with an empty data directory first'
+      : '';
   throw new SynodError('ALREADY_EXISTS', `that was the last change: configuration ${plan.number}${again}`);
 }
 

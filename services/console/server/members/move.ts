@@ -32,10 +32,10 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
   if (target === undefined) throw new SynodError('NOT_FOUND', `there is no proposer ${to}`);
   const from = leadersOf(members).get(log) ?? 0;
   if (from === to) throw new SynodError('ALREADY_EXISTS', `proposer ${to} leads this log already`);
-  const silent = members.flatMap(({ place, id, said }) =>
+  const unreachable = members.flatMap(({ place, id, said }) =>
     place.role === 'proposer' && typeof said === 'string' ? id : [],
   );
-  const mayLead = from === 0 ? silent : [];
+  const mayLead = from === 0 ? unreachable : [];
   return {
     changes: [
       takeoverOf(from, to, mayLead.length === 0),
@@ -56,8 +56,9 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
 
 function learnerRisks(members: readonly Member[], to: number): Told[] {
   const learners = members.filter(({ place, absent }) => place.role === 'learner' && absent !== 'not asked');
-  const areSilent = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
-  if (!areSilent && !new Voters(members).proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
+  const areUnreachable = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
+  if (!areUnreachable && !new Voters(members).proposers.some(({ id, lacksLearner }) => id === to && lacksLearner))
+    return [];
   return [
     verdict(
       'bad',

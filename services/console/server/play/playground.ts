@@ -17,7 +17,6 @@ import type { Seats } from './task.ts';
 import { healedText, hurtOf, hurtText } from './words.ts';
 import { memo } from '../../../../shared/process/memo.ts';
 
-const LOOK_MS = DEFAULT_TIMING.tickMs;
 const STORY_MAX = 30;
 const FAULTS_MAX = 100;
 
@@ -157,7 +156,8 @@ export class Ground {
     if (this.#seen !== 'fresh' || this.#seats === undefined) return;
     const outcome = outcomeOf(beat, this.#seats);
     // A value that was proposed before the act says nothing about it.
-    const isAnswer = this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + LOOK_MS / 2;
+    const isAnswer =
+      this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + DEFAULT_TIMING.tickMs / 2;
     // A value that stays stuck may turn out to have another cause.
     const isNews =
       outcome.health === 'bad' ? outcome.text.en !== this.#outcome.text.en : outcome.health !== this.#outcome.health;
@@ -178,7 +178,7 @@ export class Ground {
     return lastKnown(
       // A member that hangs delays the list of faults. The overview beside it goes on with a list up to this old.
       DEFAULT_TIMING.callMs,
-      memo(() => this.#hurts.look(), LOOK_MS),
+      memo(() => this.#hurts.look(), DEFAULT_TIMING.tickMs),
     );
   }
 }

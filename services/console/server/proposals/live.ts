@@ -6,7 +6,7 @@ import { messageOf } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { clientHeader } from '../../../../shared/client/client.ts';
 import { parseProposalId } from '../../../../shared/client/proposal-id.ts';
-import { TraceMerger, followTrace } from '../../../../shared/client/trace.ts';
+import { TraceMerger, followTrace, SETTLE_MS } from '../../../../shared/client/trace.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
 import { sendingOf } from '../../../../shared/ops/history.ts';
@@ -31,9 +31,6 @@ const RECORDS_MAX = 50;
 /** Limits for events that wait to be put in order, and for sent messages that are kept for it. */
 const WAITING_MAX = 20_000;
 const SENT_MAX = 2_000;
-/** All in milliseconds. */
-const SETTLE_MS = 150;
-const POLL_MS = DEFAULT_TIMING.tickMs;
 /** How long a page waits for members that do not answer. */
 const START_MS_MAX = 2_000;
 /** Drops are reported for this long after the last one. */
@@ -180,13 +177,13 @@ class Following {
         ]);
         onStarted(undefined);
         // The events of these proposals come first.
-        await pause(POLL_MS / 2, signal);
+        await pause(DEFAULT_TIMING.tickMs / 2, signal);
         for (const record of records) this.#joiner.record(record);
       } catch (error) {
         this.#joiner.tell({ log: '', health: 'bad', told: text(messageOf(error)), atMs: Date.now() });
         onStarted(undefined);
       }
-      await pause(POLL_MS / 2, signal);
+      await pause(DEFAULT_TIMING.tickMs / 2, signal);
     }
   }
 

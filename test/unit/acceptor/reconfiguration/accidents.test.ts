@@ -347,7 +347,7 @@ describe('a journal without its roster', () => {
     await cluster.vote([1, 2], 'x');
     const disk = cluster.stop(1);
     await disk.remove(name);
-    await expect(cluster.start(1, disk)).rejects.toThrow(`the file ${name} in the data folder is missing`);
+    await expect(cluster.start(1, disk)).rejects.toThrow(`the file ${name} in the data directory is missing`);
     expect(await disk.list()).not.toContain(name);
   });
 
