@@ -19,7 +19,7 @@ import { codeNumber } from '../../shared/wire/status.ts';
 import { LoadConnection } from '../bench/load-connection.ts';
 import type { Failure, Request } from '../bench/load-connection.ts';
 import { usageOf } from '../bench/resources.ts';
-import { Harness, eventually } from './cluster.ts';
+import { Harness, built, eventually } from '../support/cluster.ts';
 
 const MIB = 1024 * 1024;
 const HEAP_MIB = 512;

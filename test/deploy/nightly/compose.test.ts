@@ -234,7 +234,7 @@ describeWith({ missing: machineMissing }, 'the commands of compose.yaml', () => 
     for (const { name } of members) machine.start(commandOf(name));
     const waits = async (id: number): Promise<boolean> => {
       const { out } = await machine.run({ args: ['curl', '-sk', `https://acceptor-${id}:8101/readyz`] });
-      return out.includes('start the acceptors with their data directories');
+      return out.includes('Otherwise check that the volumes are mounted');
     };
     for (const id of [1, 2, 3]) await eventually(`acceptor ${id} says why it waits`, () => waits(id), 120_000);
     expect(await machine.run(commandOf('init'))).toMatchObject({ code: 0, out: expect.stringContaining('before') });

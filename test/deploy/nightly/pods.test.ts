@@ -340,7 +340,7 @@ described('pods', () => {
     cluster.startMembers();
     const waits = async (pod: Pod): Promise<boolean> => {
       const { status, text } = await pod.probe(pod.container.readinessProbe);
-      return status === 503 && text.includes('start the acceptors with their data directories');
+      return status === 503 && text.includes('Otherwise check that the volumes are mounted');
     };
     const acceptors = [1, 2, 3].map((id) => cluster.pod('acceptor', id));
     for (const pod of acceptors) await eventually(`${pod.name} says why it waits`, () => waits(pod));
