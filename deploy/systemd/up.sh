@@ -1,5 +1,5 @@
 #!/bin/sh
-# Brings a cluster up with TLS, with an acceptor, a proposer and a learner on each machine (docs/deploy.md). It can be run again, which
+# Brings a cluster up with TLS, with an acceptor, a proposer and a learner on each machine (docs/run/deploy.md). It can be run again, which
 # also renews certificates.
 set -eu
 

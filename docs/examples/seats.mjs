@@ -1,5 +1,5 @@
 /**
- * A state machine of your own: seats that are reserved by name. See docs/state-machines.md.
+ * A state machine of your own: seats that are reserved by name. See docs/use/state-machines.md.
  *
  *   SYNOD_MACHINES=docs/examples/seats.mjs npm start
  *   npx synodctl execute seats '{"reserve":"12A","for":"Ada"}'

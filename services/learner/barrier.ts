@@ -85,7 +85,7 @@ export class Barrier {
         'DEADLINE_EXCEEDED',
         `log "${log}" is applied here up to slot ${applied()}, and slots below ${next} are needed; the rest did not come in time: ${waitsFor(log)}. ` +
           (isLost(log)
-            ? 'No learner has it, so trying again does not help. Bring back a learner that had it, or see docs/salvage.md'
+            ? 'No learner has it, so trying again does not help. Bring back a learner that had it, or see docs/run/backup.md'
             : 'Try again, or at another learner'),
       );
   }

@@ -146,7 +146,7 @@ function standbyLine({ id, data: folder = '' }: Member, isLost: boolean, advice:
     );
   return (
     `acceptor ${id} has lost its data: ${folder} was deleted or replaced. The others go on if they are a quorum; ` +
-    'if not, see "Losing a majority" in docs/operations.md. ' +
+    'if not, see "After losing a majority" in docs/run/backup.md. ' +
     (replaceAfter === undefined
       ? `To copy their data to it and make it a member again: ${command('replace')}`
       : `After ${replaceAfter}, they make it a member again and copy their data to it, once proposers and learners reach it, unless this disk was replaced before.`)

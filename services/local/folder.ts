@@ -268,7 +268,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   if (!/^[0-9a-f]{32}$/.test(kept.cluster))
     refuse(
       `is that of the cluster ${JSON.stringify(kept.cluster)}, but a local cluster has a generated id of 32 hexadecimal digits. ` +
-        "Start its members one by one (docs/operations.md), or restore a learner's folder with synodctl cluster restore --cluster new.",
+        "Start its members one by one (docs/run/deploy.md), or restore a learner's folder with synodctl cluster restore --cluster new.",
     );
   if (kept.acceptors !== shape.acceptors)
     refuse(

@@ -113,7 +113,7 @@ export class Launcher<M extends Launched> {
       .join(',');
   }
 
-  /** As text, by the names of docs/operations.md. */
+  /** As text, by the names of docs/reference/settings.md. */
   settingsOf({ role, id, grpc, http, data, etcd }: Member): Record<string, string | undefined> {
     const { record, shape } = this.#plan;
     return {

@@ -101,7 +101,7 @@ const startFlags = z
     data: text({ describe: 'the folder for all data', default: 'data', form: 'DIR' }),
     faults: yesNo({ describe: 'allow faults between members, see synodctl fault --help', default: 'false' }),
     tls: yesNo({
-      describe: 'encrypt, and know members and people by certificates, see docs/security.md',
+      describe: 'encrypt, and know members and people by certificates, see docs/run/security.md',
       default: 'false',
     }),
     'no.console': yesNo({

@@ -175,7 +175,7 @@ function refuseUsed(names: readonly string[], role: string): void {
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data directory is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/operations.md says`,
+      `the data directory is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/run/maintain.md says`,
     );
 }
 

@@ -22,7 +22,7 @@ export interface MembershipConfig extends Partial<TlsConfig> {
 }
 
 const GET_CREDENTIAL =
-  'Run synodctl init, and start the member with the settings that it writes; or give it tls.cert, tls.key and tls.ca of your own (docs/security.md)';
+  'Run synodctl init, and start the member with the settings that it writes; or give it tls.cert, tls.key and tls.ca of your own (docs/run/security.md)';
 
 /** `onRenewed`: there are new certificates for new connections. Throws SynodError if the settings or the files cannot be used. */
 export function membershipOf(

@@ -1,4 +1,4 @@
-/** `npm run bench -- scale`: what a further learner, acceptor or store gives, and what it costs the others. The tables of docs/scaling.md. */
+/** `npm run bench -- scale`: what a further learner, acceptor or store gives, and what it costs the others. The tables of docs/run/performance.md. */
 import { mkdtempSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -111,7 +111,7 @@ async function rolesTable(run: Run): Promise<string[]> {
   return markdown(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
 }
 
-/** Time limits for long distances, as docs/operations.md advises. */
+/** Time limits for long distances, as docs/run/deploy.md advises. */
 const FAR = ['--round-timeout', '5s', '--peer-silence-min', '3s'];
 
 /**

@@ -54,7 +54,7 @@ export function kustomizeThat(kustomization: (at: (path: string) => string) => o
 }
 
 /**
- * The objects of a copy of overlays/production, made as docs/kubernetes.md says: something else stands in its kustomization, and components
+ * The objects of a copy of overlays/production, made as docs/run/kubernetes.md says: something else stands in its kustomization, and components
  * that are comments there are turned on.
  */
 export function copyOfProduction(changes: object, turnedOn: readonly string[] = []): KubeObject[] {

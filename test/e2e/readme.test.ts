@@ -1,7 +1,6 @@
 /**
- * Goal: a newcomer can type the commands of the README in the order in which they stand. Its Chinese twin has the same ones, which
- * test/tidy/learn checks. Method: each command of a block with prompts is run by a shell, as it is written but for ports, process ids and
- * the place of the programs. Left out: what takes a Kubernetes.
+ * Goal: a newcomer can type the commands of the README and of the first pages in the order in which they stand. Method: each
+ * command of a block with prompts is run by a shell, as it is written but for ports, process ids and the place of the programs.
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -17,16 +16,16 @@ import { ROOT, built, eventually, main, scratch } from '../support/cluster.ts';
 const MS_MAX = 600_000;
 jest.setTimeout(MS_MAX);
 
-const TAKES_KUBERNETES = /kubectl|kubernetes/;
+const PAGES = ['docs/start.md', 'README.md', 'docs/use/typescript.md', 'docs/use/grpc.md'];
 const TRIES_MAX = 10;
-const page = parsePage(readFileSync(join(ROOT, 'README.md'), 'utf8'));
+const blocks = PAGES.flatMap((path) => parsePage(readFileSync(join(ROOT, path), 'utf8')).blocks);
 const { path: folder, remove } = scratch();
 const clusters: { readonly child: ChildProcess; readonly out: () => string }[] = [];
 let claims: PortClaim[] = [];
 
 beforeAll(async () => {
   await built();
-  claims = [await claimPortBase(), await claimPortBase()];
+  claims = [await claimPortBase()];
 });
 afterAll(async () => {
   for (const { child } of clusters) {
@@ -37,15 +36,9 @@ afterAll(async () => {
   remove();
 });
 
-interface Typed {
-  readonly command: string;
-  /** The page shows that it is refused. */
-  readonly isRefused: boolean;
-}
-
 /** The commands behind `$`, with the lines that they go on with. */
-function typed(): Typed[] {
-  return page.blocks
+function typed(): string[] {
+  return blocks
     .filter(({ language }) => language === 'console')
     .flatMap(({ lines }) =>
       lines.flatMap((line, at) => {
@@ -56,19 +49,16 @@ function typed(): Typed[] {
           .slice(at, end + 1)
           .join('\n')
           .slice(2);
-        return TAKES_KUBERNETES.test(command)
-          ? []
-          : [{ command, isRefused: lines[end + 1]?.startsWith('synodctl: ') === true }];
+        return [command];
       }),
     );
 }
 
 /** What is written for the default ports and one day's processes, for the cluster of this test. */
 function here(text: string): string {
-  const [first = 0, second = 0] = claims.map(({ base }) => base);
+  const [first = 0] = claims.map(({ base }) => base);
   return text
     .replaceAll(/127\.0\.0\.1:7(\d{3})/g, (_, port: string) => `127.0.0.1:${first + Number(port)}`)
-    .replaceAll('--port-base 17000', `--port-base ${second}`)
     .replaceAll('npx synodctl', `node ${main('cli')}`)
     .replaceAll('npx buf', join(ROOT, 'node_modules', '.bin', 'buf'))
     .replaceAll('--schema proto', `--schema ${join(ROOT, 'proto')}`)
@@ -98,36 +88,32 @@ async function run(command: string): Promise<{ readonly code: number | null; rea
 }
 
 /** A start that was not ready in time, on a machine that is too busy, is made again: it goes on with the same data. */
-async function start(flags: string): Promise<void> {
+async function start(): Promise<void> {
   for (let tries = 1; ; tries++) {
-    const cluster = shell(`node ${join(ROOT, 'deploy/local/start.mjs')} ${flags}`);
+    const cluster = shell(`node ${join(ROOT, 'deploy/local/start.mjs')}`);
     clusters.push(cluster);
     const isReady = (): boolean => cluster.out().includes('Synod is ready');
     await eventually('the start is ready or has failed', () => isReady() || cluster.child.exitCode !== null, MS_MAX);
     if (isReady()) return;
     if (!cluster.out().includes('was not ready within') || tries === TRIES_MAX)
-      throw new Error(`npm start ${flags} ended: ${cluster.out()}`);
+      throw new Error(`npm start ended: ${cluster.out()}`);
     clusters.pop();
   }
 }
 
-test('the commands of the README work in the order in which they stand', async () => {
-  const program = page.blocks.find(({ language }) => language === 'ts');
+test('the commands of the README and the first pages work in the order in which they stand', async () => {
+  const program = blocks.find(({ language }) => language === 'ts');
   writeFileSync(join(folder, 'first.mjs'), here(program?.lines.join('\n') ?? ''));
   const commands = typed();
   expect(commands.length).toBeGreaterThan(10);
-  await start('');
-  for (const { command, isRefused } of commands) {
-    if (command.startsWith('npm start')) {
-      await start(here(command.replace(/^npm start( --)?/, '')));
-      continue;
-    }
-    // The README kills a proposer, and a person types more slowly than that one is started again.
+  await start();
+  for (const command of commands) {
+    // The start page kills a proposer, and a person types more slowly than that one is started again.
     const { code, out } = await eventually('the proposer listens again', async () => {
       const ended = await run(here(command));
       return !ended.out.includes('connect: connection refused') && ended;
     });
-    expect({ command, out, isRefused: code !== 0 }).toEqual({ command, out, isRefused });
+    expect({ command, out, code }).toEqual({ command, out, code: 0 });
   }
 });
 

@@ -1,5 +1,5 @@
 /**
- * What a member can do to a cluster with correct messages, because members believe one another (docs/security.md). A fuzzer that said such
+ * What a member can do to a cluster with correct messages, because members believe one another (docs/run/security.md). A fuzzer that said such
  * things would find nothing else, so these messages are left out. Everything else must do no harm.
  */
 import { readAddress, readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';

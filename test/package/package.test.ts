@@ -1,7 +1,7 @@
 /**
  * Goal: the package works in a project that has never seen this repository, by `npm pack` in a fresh clone or from a git URL.
  * Method: it is installed into empty folders, with its dependencies from the registry. Programs there use it against a cluster that its own
- * `synod start` runs: the workers of the README, bundles, and every example of the reference.
+ * `synod start` runs: the workers of the manual, bundles, and every example of the reference.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -217,8 +217,8 @@ describe('with the cluster of synod start', () => {
     expect(outputOf(process.execPath, [outfile], folder)).toBe(`${format} false\n`);
   });
 
-  test('one of the three workers of the README leads, and another one after its death', async () => {
-    const file = saved('worker.mjs', programsOf('README.md')[0] ?? '');
+  test('one of the three workers of the manual leads, and another one after its death', async () => {
+    const file = saved('worker.mjs', programsOf('docs/use/typescript.md')[0] ?? '');
     const workers = ['a', 'b', 'c'].map((name) => start([file, name]));
     const leading = (): typeof workers => workers.filter(({ out }) => out().includes(' leads'));
     const first = await eventually('a worker leads', () => leading()[0]);

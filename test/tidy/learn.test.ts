@@ -32,6 +32,7 @@ const PAGE_LINES_MAX = 150;
 const scripts = (JSON.parse(textOf(ROOT, 'package.json')) as { scripts: Record<string, string> }).scripts;
 const english = filesOf(ROOT, ['docs'], (path) => /^docs\/learn\/en\/.*\.md$/.test(path));
 const chinese = filesOf(ROOT, ['docs'], (path) => /^docs\/learn\/zh-CN\/.*\.md$/.test(path));
+const manual = filesOf(ROOT, ['docs'], (path) => /^docs\/((use|run)\/)?[\w-]+\.md$/.test(path));
 const everyPage = ['README.md', 'README.zh-CN.md', 'docs/learn/README.md', ...english, ...chinese];
 
 const pageAt = (path: string): Page => parsePage(textOf(ROOT, path));
@@ -58,9 +59,9 @@ describe('pages in two languages', () => {
     for (const [from, to, found] of [
       ['\n## ', '\n### ', 'levels of headings'],
       ['npm test ', 'npm run tests ', 'block 1'],
-      ['$ npx synodctl propose hello', '$ npx synodctl put hello', 'block '],
-      ['`retry: true`', '`retry`', 'code retry: true'],
-      ['(docs/migrating.md)', '(docs/other.md)', 'link docs/migrating.md'],
+      ['$ npx synodctl kv put', '$ npx synodctl put', 'block '],
+      ['`unknown`', '`none`', 'code unknown'],
+      ['(SECURITY.md)', '(OTHER.md)', 'link SECURITY.md'],
       ['Apache-2.0', '1997', 'year 1997'],
       ['\n- ', '\n', 'items of lists'],
     ] as const) {
@@ -73,7 +74,7 @@ describe('pages in two languages', () => {
 });
 
 describe('what pages name', () => {
-  test.each(everyPage)('%s: every command is there, with its flags', async (path) => {
+  test.each([...everyPage, ...manual])('%s: every command is there, with its flags', async (path) => {
     const wrong = await Promise.all(commandsOf(pageAt(path)).map(faultOf));
     expect(wrong.filter((fault) => fault !== undefined)).toEqual([]);
   });

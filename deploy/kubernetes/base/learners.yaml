@@ -1,4 +1,4 @@
-# Learners apply what is chosen, and answer reads. Each keeps its own disk; `kubectl scale` adds them, see docs/kubernetes.md.
+# Learners apply what is chosen, and answer reads. Each keeps its own disk; `kubectl scale` adds them, see docs/run/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -60,7 +60,7 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   if (!options.wait) return EXIT.ok;
   if (record.isFinished === true)
     say(
-      'It was initialised before, and no other disks are given its id. If acceptors wait with empty disks, they need their volumes, a restore or a new cluster: see docs/operations.md#creating-a-cluster',
+      'It was initialised before, and no other disks are given its id. If acceptors wait with empty disks, they need their volumes, a restore or a new cluster: see docs/run/backup.md',
     );
   else {
     if (record.isAdopted === true)

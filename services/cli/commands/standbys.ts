@@ -14,7 +14,7 @@ export function standbyNote({ standby }: Member): string {
 
 /** A standby's own words advise a change of the acceptors, but it does not know whether one is possible. */
 export const STANDBY_WITHOUT_QUORUM =
-  'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "Losing a majority" in docs/operations.md.';
+  'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "After losing a majority" in docs/run/backup.md.';
 
 /** Whether standbys can be made members. Undefined: something else is wrong, and all that a standby says may matter. */
 export function prospectOfStandbys({ canDecide, verdict, voters }: Diagnosis): 'can join' | 'no quorum' | undefined {

@@ -1,4 +1,4 @@
-/** The console's server: the files of the page, the probes, and the requests of `api/`. See docs/console/security.md. */
+/** The console's server: the files of the page, the probes, and the requests of `api/`. See docs/run/console.md. */
 import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';

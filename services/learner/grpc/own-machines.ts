@@ -18,7 +18,7 @@ const METHODS = ['check', 'apply', 'read'] as const;
 export async function loadMachines(file: string | undefined): Promise<ReadonlyMap<string, StateMachine>> {
   if (file === undefined) return MACHINES;
   const refuse = (why: string): SynodError =>
-    new SynodError('INVALID_ARGUMENT', `--machines ${file} ${why}: see docs/state-machines.md`);
+    new SynodError('INVALID_ARGUMENT', `--machines ${file} ${why}: see docs/use/state-machines.md`);
   let exported: unknown;
   try {
     const path = realpathSync(file);

@@ -121,7 +121,7 @@ function lostError(log: string): SynodError {
 }
 
 function lostText(log: string): string {
-  return `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`;
+  return `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/run/backup.md`;
 }
 
 /** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. A subscriber gets it also if they are lost, so that it goes on once they are back. */

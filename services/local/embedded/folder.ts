@@ -95,7 +95,7 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
   if (lostAcceptors.length * 2 < acceptors && lostLearners.length < learners) return;
   const restore =
     lostLearners.length < learners
-      ? 'If they are gone, a learner\'s folder can make a new cluster: see "Losing a majority" in docs/operations.md. '
+      ? 'If they are gone, a learner\'s folder can make a new cluster: see "After losing a majority" in docs/run/backup.md. '
       : '';
   // A restore keeps the id of the learner that it was made from.
   const unused = readdirSync(folder).find((name) => Number(/^learner-(\d+)$/.exec(name)?.[1]) > learners);

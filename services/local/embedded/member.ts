@@ -25,7 +25,7 @@ import { MemoryDisk as MemoryRows } from './memory-learner-store.ts';
 import { RunClock } from './run-clock.ts';
 
 export interface MemberOptions {
-  /** As text, by the names of docs/operations.md. Each role takes those that it knows. */
+  /** As text, by the names of docs/reference/settings.md. Each role takes those that it knows. */
   readonly settings: Readonly<Record<string, string | undefined>>;
   readonly isInMemory: boolean;
   /** Whether the cluster was ready once. */

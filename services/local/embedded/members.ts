@@ -186,7 +186,7 @@ export class Members {
     const [first, ...more] = new Set(lost.filter((log) => !isProbeLog(log)));
     if (first === undefined) return;
     const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${more.length} more` : ''}`;
-    const way = `${KEEP_FOLDERS}. See docs/salvage.md`;
+    const way = `${KEEP_FOLDERS}. See docs/run/backup.md`;
     warn(
       new Error(`The cluster starts, although no learner has all values of ${logs}. Calls that need them fail. ${way}`),
     );
@@ -219,7 +219,7 @@ function withWayOut(error: unknown, data: string | undefined): unknown {
   const way =
     `In an embedded cluster, each acceptor has its own folder in ${data}, and nothing runs now. The next start replaces an acceptor ` +
     'whose folder was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the folders ' +
-    'back, and see "Losing a majority" in docs/operations.md. A folder that an earlier start has replaced cannot come back: move it away';
+    'back, and see "After losing a majority" in docs/run/backup.md. A folder that an earlier start has replaced cannot come back: move it away';
   return new SynodError(error.code, `${cause}. ${way}`, error.outcome, error);
 }
 

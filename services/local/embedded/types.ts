@@ -21,7 +21,7 @@ export interface ClusterOptions {
    */
   readonly keepRevisions?: number | undefined;
   /**
-   * The path of a JavaScript module that exports your own state machines as `machines` (docs/state-machines.md).
+   * The path of a JavaScript module that exports your own state machines as `machines` (docs/use/state-machines.md).
    * Default: none.
    */
   readonly machines?: string | undefined;

@@ -29,7 +29,7 @@ import type { Table, TableRequest } from '../session-tables.ts';
 
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
 const LOST =
-  'acceptors have dropped values that no learner has any more. Put back the data directory of a learner that had them, or see docs/salvage.md';
+  'acceptors have dropped values that no learner has any more. Put back the data directory of a learner that had them, or see docs/run/backup.md';
 
 export interface LearnerPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;

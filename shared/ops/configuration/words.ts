@@ -76,7 +76,7 @@ const RISKS = {
   noLearner:
     'no learner is connected to the acceptor that was asked. New leaders need a learner, so afterwards logs take no values until one runs.',
   noQuorumNow:
-    'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
+    'too few of the present acceptors answer to agree on a change. See "After losing a majority" in docs/run/backup.md.',
   noQuorumThen: 'too few of the later acceptors can take part, so the change will be refused.',
   unlearned:
     'afterwards, no proposer and learner that answer would hear quorums with an acceptor in common, so nothing could be learned.',

@@ -1,5 +1,5 @@
 /**
- * Goal: the procedures of docs/kubernetes.md do what it says, and lose nothing. Method: their kubectl commands go to a real control plane
+ * Goal: the procedures of docs/run/kubernetes.md do what it says, and lose nothing. Method: their kubectl commands go to a real control plane
  * with six nodes in three zones, under load. Kubelets and DNS are stand-ins (kubelet.ts), and `replace.after` is shorter. Each test
  * begins where the one before has ended.
  */

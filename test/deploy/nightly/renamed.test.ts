@@ -1,6 +1,6 @@
 /**
  * Goal: a copy of overlays/production may have names, a namespace and labels of its own, and still finds its own members, and no others.
- * Method: copies are made as docs/kubernetes.md says, changed and rendered.
+ * Method: copies are made as docs/run/kubernetes.md says, changed and rendered.
  */
 import { describe, expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';

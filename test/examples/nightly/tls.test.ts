@@ -1,5 +1,5 @@
 /**
- * Goal: the example clients, and `buf curl` as the README shows it, call a cluster with TLS.
+ * Goal: the example clients, and `buf curl` as the manual shows it, call a cluster with TLS.
  * Method: one cluster with the certificates that `npm start -- --tls` makes, called with those of an application. Control: without
  * them nobody answers.
  */
@@ -65,9 +65,11 @@ describeWith(goTools(), 'the example client in Go, over TLS', () => {
   });
 });
 
-const { blocks } = parsePage(readFileSync(join(ROOT, 'README.md'), 'utf8'));
+const blocks = ['typescript', 'grpc'].flatMap(
+  (name) => parsePage(readFileSync(join(ROOT, `docs/use/${name}.md`), 'utf8')).blocks,
+);
 
-test('the program of the README in TypeScript runs over TLS, and not without the certificates', async () => {
+test('the program of the manual in TypeScript runs over TLS, and not without the certificates', async () => {
   const { lines } = blocks.find(({ language }) => language === 'ts')!;
   const program = lines.join('\n').replace('synod/client', `${ROOT}dist/shared/client/index.js`);
   const endpoints = (['proposer', 'learner'] as const).flatMap((role) =>
@@ -84,7 +86,7 @@ test('the program of the README in TypeScript runs over TLS, and not without the
   });
 });
 
-test('the command of the README with buf proposes a value over TLS', async () => {
+test('the command of the manual with buf proposes a value over TLS', async () => {
   const lines = blocks.flatMap((block) => block.lines);
   const first = lines.findIndex((line) => line.startsWith('npx buf curl') && line.includes('--cacert'));
   const command = lines

@@ -1,4 +1,4 @@
-# Lets everybody who has the token of the console change keys, leaders and acceptors (docs/console/deploy.md). List this component after
+# Lets everybody who has the token of the console change keys, leaders and acceptors (docs/run/console.md). List this component after
 # console and cert-manager, which it changes.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

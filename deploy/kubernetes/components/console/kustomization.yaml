@@ -1,4 +1,4 @@
-# The console, read-only (docs/console/deploy.md). It needs a Secret with the token of its users:
+# The console, read-only (docs/run/console.md). It needs a Secret with the token of its users:
 #
 #   kubectl -n synod create secret generic synod-console --from-literal=SYNOD_TOKEN=$(openssl rand -hex 32)
 #   kubectl -n synod port-forward deployment/synod-console 7701

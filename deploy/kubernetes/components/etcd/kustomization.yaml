@@ -1,4 +1,4 @@
-# Learners serve clients of etcd at port 2379 (docs/etcd.md). List this component after network-policies and console, which it changes.
+# Learners serve clients of etcd at port 2379 (docs/use/etcd.md). List this component after network-policies and console, which it changes.
 #
 # Each further store (`synodctl store create`) is served 10 ports higher: add those ports in the same places.
 apiVersion: kustomize.config.k8s.io/v1alpha1

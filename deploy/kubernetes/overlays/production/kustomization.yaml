@@ -15,7 +15,7 @@ components:
   - ../../components/topology-spread
   - ../../components/network-policies
   - ../../components/scaler
-  # The console, read-only. It needs a Secret (docs/console/deploy.md):
+  # The console, read-only. It needs a Secret (docs/run/console.md):
   # - ../../components/console
   # Where the Prometheus operator runs:
   # - ../../components/monitoring

@@ -148,7 +148,7 @@ function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>, plan: Plan): string
     stops: `此变更会使集群停止：接受者 ${cutOffThen(plan).join('、')} 现在无法投票，而变更之后其余接受者不构成法定人数。`,
     full: `接受者 ${acceptor} 的磁盘已满：没有空间存放新的 journal，在腾出空间之前不会投票。请先腾出空间。`,
     noLearner: '被询问的接受者没有连着学习者。新的领导者需要学习者，所以变更之后，在有学习者运行之前日志不接收值。',
-    noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/operations.md 的“Losing a majority”。',
+    noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/run/backup.md 的“After losing a majority”。',
     noQuorumThen: '变更之后能参与的接受者太少，所以变更会被拒绝。',
     unlearned: '变更之后，应答的提议者和学习者共同听到的接受者不构成法定人数，所以什么都无法学到。',
     noReserve: '变更之后，再失去一个接受者就可能使集群停止。',

@@ -29,7 +29,7 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/rpc.proto";
 
-/** The calls of etcd's clients. Names, field numbers and types are etcd's; nothing here may change. docs/etcd.md says what each call does. */
+/** The calls of etcd's clients. Names, field numbers and types are etcd's; nothing here may change. docs/use/etcd.md says what each call does. */
 
 export const AlarmType = { NONE: 0, NOSPACE: 1, CORRUPT: 2 } as const;
 
