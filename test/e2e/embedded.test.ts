@@ -232,7 +232,7 @@ describe('on disk', () => {
       mkdirSync(join(data, lost[0]!, 'lost+found'), { recursive: true });
       const refusal = await start({ data, ...SMALL }).then(() => '', String);
       expect(refusal).toContain(`has lost the data of ${lost.join(', ')}:`);
-      expect(refusal.includes('Losing a majority')).toBe(!lost.includes('learner-1'));
+      expect(refusal.includes('After losing a majority')).toBe(!lost.includes('learner-1'));
       rmSync(join(data, lost[0]!), { recursive: true });
       for (const name of lost) renameSync(join(aside, name), join(data, name));
     }
@@ -291,7 +291,7 @@ describe('on disk', () => {
     await expect(start({ data, ...SMALL })).rejects.toThrow('acceptor-2 cannot start');
     rmSync(join(data, 'acceptor-2'), { recursive: true });
     await expect(start({ data, ...SMALL })).rejects.toThrow(
-      /lost the data of acceptor-1, acceptor-2.*Losing a majority/,
+      /lost the data of acceptor-1, acceptor-2.*After losing a majority/,
     );
   });
 
@@ -308,7 +308,7 @@ describe('on disk', () => {
       expect(left.delete(name)).toBe(true);
       rmSync(join(data, name), { recursive: true });
     }
-    await expect(start(options)).rejects.toThrow(/lost the data of acceptor-.*Losing a majority/);
+    await expect(start(options)).rejects.toThrow(/lost the data of acceptor-.*After losing a majority/);
   });
 
   test('an error of the system for a file in the folder is a SynodError', async () => {
