@@ -7,6 +7,7 @@
  * need more (`shared/kv/work.ts`). They have changed nothing, and go into commands for costly requests, one at a time.
  */
 import type { Clock } from '../../../shared/base/clock.ts';
+import { FairQueue } from '../../../shared/base/fair-queue.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Refusal, refusalOf } from '../../../shared/kv/errors.ts';
 import type { Advance } from '../../../shared/kv/leases.ts';
@@ -56,13 +57,16 @@ interface Pending {
   readonly bytes: Uint8Array;
   /** The room that it takes in a command. */
   readonly weight: number;
+  readonly isCleanUp: boolean;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Requests that share commands, in the order in which they came. */
+/** Requests that share commands, round robin between their clients. */
 class Queue {
-  pending: Pending[] = [];
+  /** What a command of this queue has put off. It goes first, so that none is put off for ever. */
+  readonly again: Pending[] = [];
+  readonly #waiting = new FairQueue<Pending>();
   inFlight = 0;
   /** Takes what the commands of this queue put off. A queue of costly requests takes them back itself. */
   readonly costly: Queue;
@@ -76,23 +80,30 @@ class Queue {
   }
 
   get maySend(): boolean {
-    return this.pending.length > 0 && this.inFlight < (this.isCostly ? 1 : IN_FLIGHT_MAX);
+    return this.#next !== undefined && this.inFlight < (this.isCostly ? 1 : IN_FLIGHT_MAX);
   }
 
-  /** As many as fit into one command; the first always does. Those whose clients have left are dropped. */
+  get #next(): Pending | undefined {
+    return this.again[0] ?? this.#waiting.peek();
+  }
+
+  push(pending: Pending): void {
+    this.#waiting.push(pending.sender.source, pending);
+  }
+
+  /** As many as fit into one command; the first always does. Most of those whose clients have left are dropped. */
   take(): Pending[] {
     const batch: Pending[] = [];
-    let [taken, weight] = [0, 0];
-    for (const each of this.pending) {
+    let weight = 0;
+    for (let each = this.#next; each !== undefined; each = this.#next) {
       if (batch.length > 0 && weight + each.weight > LIMITS.batchBytesMax) break;
-      taken++;
-      if (each.sender.isCancelled) each.reject(cancelled());
+      if (this.again.shift() === undefined) this.#waiting.shift();
+      if (each.sender.isCancelled && !each.isCleanUp) each.reject(cancelled());
       else {
         batch.push(each);
         weight += each.weight;
       }
     }
-    this.pending.splice(0, taken);
     return batch;
   }
 }
@@ -118,7 +129,7 @@ export class Batcher {
     const weight = Math.max(bytes.length, Math.max(1, opsIn(whole)) * OP_BYTES);
     const queue = request?.$case === 'leaseKeepAlive' ? this.#renewals : this.#others;
     return new Promise((resolve, reject) => {
-      queue.pending.push({ sender, bytes, weight, resolve, reject });
+      queue.push({ sender, bytes, weight, isCleanUp: isCleanUp(request), resolve, reject });
       this.#flushSoon();
     });
   }
@@ -157,8 +168,8 @@ export class Batcher {
         else if (result.error === 'too many requests' && (!isCostly || at > 0)) putOff.push(each);
         else each.reject(refusalOf(result.error));
       }
-      if (isCostly) costly.pending.unshift(...putOff);
-      else costly.pending.push(...putOff);
+      if (isCostly) costly.again.unshift(...putOff);
+      else for (const each of putOff) costly.push(each);
     } catch (error) {
       for (const { reject } of batch) reject(error);
     }
@@ -182,6 +193,16 @@ export class Batcher {
     if (now > 0n) time.moved(Number(now), until);
     return results;
   }
+}
+
+/**
+ * Whether it only deletes, as to unlock, resign or revoke. A client that is ending may not wait for the answer, and
+ * others would then wait until its lease ends.
+ */
+function isCleanUp(request: Request['request']): boolean {
+  if (request?.$case !== 'txn') return request?.$case === 'deleteRange' || request?.$case === 'leaseRevoke';
+  const { success } = request.value;
+  return success.length > 0 && success.every((op) => op.request?.$case === 'requestDeleteRange');
 }
 
 /** The step of an install has a limit of its own, with room for the revisions of the largest key. */

@@ -75,6 +75,28 @@ test('a request whose client has left is not proposed', async () => {
   expect(sent).toEqual([]);
 });
 
+const deletion = { $case: 'requestDeleteRange', value: {} };
+test.each([
+  ['Unlock', { $case: 'deleteRange', value: {} }],
+  ['Resign', { $case: 'txn', value: { success: [{ request: deletion }] } }],
+  ['LeaseRevoke', { $case: 'leaseRevoke', value: {} }],
+])('%s is proposed although its client has left', async (_, request) => {
+  const { batcher, sent } = setUp();
+  batcher.submit(of(request), { source: 'a', isCancelled: true }).catch(() => undefined);
+  await nextTick();
+  expect(sent).toHaveLength(1);
+});
+
+test('a small put goes into the next command, however many bulk writes of another client wait', async () => {
+  const { batcher, sent } = setUp();
+  for (let i = 0; i < 64; i++) void batcher.submit(putOf(600_000), { source: 'bulk', isCancelled: false });
+  await nextTick();
+  void batcher.submit(putOf(1), { source: 'small', isCancelled: false });
+  sent[0]!.apply();
+  await nextTick();
+  expect(sent[8]?.requests.map(({ request }) => request?.$case === 'put' && request.value.value.length)).toContain(1);
+});
+
 test('the requests of a command whose outcome is unknown are not sent again (R12)', async () => {
   const { batcher, sent } = setUp();
   const answers = Promise.allSettled([batcher.submit(putOf(1)), batcher.submit(putOf(1))]);
