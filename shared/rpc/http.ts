@@ -22,6 +22,8 @@ import { bindError } from './bind-error.ts';
 import { Exchange } from './exchange.ts';
 import type { Handler, Page, PageHeaders, Resources } from './exchange.ts';
 import { boundHandshakes } from './server/handshakes.ts';
+import { serverLimitsOf } from './server/limits.ts';
+import { patienceMs, Pulse } from './server/pulse.ts';
 import { peerOf } from './server/socket.ts';
 
 export type { Page };
@@ -192,15 +194,17 @@ export class HttpServer {
     await exchange.serve(handler, log);
   }
 
-  /** The socket's timer runs out when nothing has moved. A quiet watch has nothing to send then, and stays. */
+  /** By the same rule as in HTTP/2. A quiet watch has nothing to send, and stays. */
   #evictIfStalled(socket: Socket, response: ServerResponse): void {
-    response.setTimeout(this.#resources.timing.stallMs, () => {
-      if (socket.writableLength === 0) return;
+    const { memory, timing } = this.#resources;
+    const pulse = new Pulse(socket, serverLimitsOf(timing), performance.now());
+    const timer = setInterval(() => {
+      if (pulse.look(performance.now(), patienceMs(timing.stallMs, memory.answers.isFull, timing)) !== 'stalled')
+        return;
       this.#options.log.warn({ peer: peerOf(socket) }, 'a client of HTTP is evicted: it took nothing of its answer');
-      socket.destroy();
-    });
-    // Before Node sets the timer of an idle connection.
-    response.prependOnceListener('finish', () => socket.setTimeout(0));
+      pulse.cutOff();
+    }, timing.tickMs).unref();
+    response.once('close', () => clearInterval(timer));
     response.once('finish', () => {
       if (this.#state === 'closed') socket.end();
     });

@@ -18,7 +18,7 @@ import {
 import { Input } from './input.ts';
 import type { Refusal } from './limits.ts';
 import { Output, PREFIX_BYTES } from './output.ts';
-import { Pulse } from './pulse.ts';
+import { patienceMs, Pulse } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RequestHub } from './requests.ts';
 import { ResponseHeaders, STATUS } from './response-headers.ts';
@@ -367,9 +367,8 @@ export class Connection implements Carrier {
     );
   }
 
-  /** While others wait for the memory, a stall from one look to the next is too long. */
   #patienceMs(usualMs: number): number {
-    return this.#isMemoryFull ? this.#hub.admission.timing.tickMs / 2 : usualMs;
+    return patienceMs(usualMs, this.#isMemoryFull, this.#hub.admission.timing);
   }
 
   /** Call it about every `tickMs`. */

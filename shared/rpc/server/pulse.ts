@@ -1,5 +1,6 @@
 /** Whether the other end of a connection still reads and answers. */
 import type { Socket } from 'node:net';
+import type { Timing } from '../../base/timing.ts';
 import type { ServerLimits } from './limits.ts';
 import type { Output } from './output.ts';
 import { reset } from './socket.ts';
@@ -13,6 +14,11 @@ const PROBE_MS = 20;
 /** Bytes of a write that the system has not taken yet. Node itself looks at it to see whether a long write moves. */
 interface Handled {
   readonly _handle?: { readonly writeQueueSize?: number } | null;
+}
+
+/** How long a reader may take nothing. While others wait for the memory, from one look to the next is too long. */
+export function patienceMs(usualMs: number, isMemoryFull: boolean, { tickMs }: Timing): number {
+  return isMemoryFull ? tickMs / 2 : usualMs;
 }
 
 export class Pulse {

@@ -36,7 +36,6 @@ const options: HttpOptions = {
   memory,
   timing: { ...DEFAULT_TIMING, tickMs: 10 },
 };
-const hasty = { ...options, timing: { ...DEFAULT_TIMING, stallMs: 50 } };
 
 async function portOf(given = options): Promise<number> {
   const server = await serveHttp(given, { host: '127.0.0.1', port: 0 });
@@ -82,17 +81,23 @@ test('a body is refused while requests have no memory', async () => {
 });
 
 test('a large answer arrives whole', async () => {
-  expect((await ask(await portOf(), '/large')).length).toBe('200 '.length + 30_000_000);
+  expect((await ask(await portOf({ ...options, timing: DEFAULT_TIMING }), '/large')).length).toBe(
+    '200 '.length + 30_000_000,
+  );
 });
 
-test('a reader that stalls is evicted and its memory comes back, while a quiet stream stays', async () => {
-  const port = await portOf(hasty);
+test.each([
+  ['after the stall time', memoryOf(2 ** 30, silentLog, new ManualClock()), 50],
+  ['within two ticks while the memory for answers is full', memory, 3_600_000],
+])('a reader that stalls is evicted %s, and a quiet stream stays', async (_, given, stallMs) => {
+  const timing = { ...DEFAULT_TIMING, tickMs: 10, stallMs, idleMs: 2 * stallMs };
+  const port = await portOf({ ...options, memory: given, timing });
   get(port, '/open');
   await until(() => open.length === 1);
   const evicted = jest.spyOn(silentLog, 'warn');
   cleanups.push(() => evicted.mockRestore());
   get(port, '/large').pause();
-  await until(() => evicted.mock.calls.length > 0 && memory.answers.used === 0);
+  await until(() => evicted.mock.calls.length > 0 && given.answers.used === 0);
   expect(open[0]?.response.destroyed).toBe(false);
 });
 
@@ -123,7 +128,7 @@ test('a connection that another server accepted has TCP keepalive, and no timer 
   const { request, response, identity } = open[0]!;
   open[0]?.send({ body: 'ok' });
   await once(response, 'close');
-  expect([identity, keepAlive[0]?.[0], request.socket.timeout]).toEqual(['ann', true, 0]);
+  expect([identity, keepAlive[0]?.[0], request.socket.timeout ?? 0]).toEqual(['ann', true, 0]);
   server.drain();
   await once(client, 'close');
 });
