@@ -316,6 +316,18 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
     const { length } = bytes;
     this.unsentBytes += length;
     this.served.write(bytes, () => this.#onSent(length));
+    return this.#hasRoom();
+  }
+
+  sendPiece(piece: Uint8Array, messageLength: number): boolean {
+    if (this.isCancelled) return false;
+    const { length } = piece;
+    this.unsentBytes += length;
+    this.served.writePiece(piece, messageLength, () => this.#onSent(length));
+    return this.#hasRoom();
+  }
+
+  #hasRoom(): boolean {
     this.#isFull ||= this.unsentBytes >= WINDOW_BYTES;
     return !this.#isFull;
   }

@@ -30,6 +30,8 @@ export interface Call {
 export interface Stream<Res> extends Call {
   /** Never drops the message. False if the window is full now: send more only after `onDrain`. */
   send(message: Res): boolean;
+  /** The same for the next piece of an encoded message of `length` bytes. Nothing else may be sent until it is whole. */
+  sendPiece(piece: Uint8Array, length: number): boolean;
   /** Bytes that were sent and that the other side has not taken. */
   readonly unsentBytes: number;
   /** Called when a full window has capacity again. */

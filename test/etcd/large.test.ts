@@ -1,4 +1,6 @@
 /** Goal: what is larger than any buffer still reaches its client, and one that does not read costs nothing. Method: a store on a log in memory. */
+import { createInterface } from 'node:readline';
+import { Readable } from 'node:stream';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { watchService } from '../../services/learner/etcd/watch.ts';
@@ -6,8 +8,10 @@ import {
   KVService,
   PutRequest,
   RangeRequest,
+  WatchCreateRequest_FilterType as Filter,
   WatchRequest,
   WatchResponse,
+  WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryStream } from '../support/calls.ts';
@@ -54,6 +58,42 @@ test('an answer in pieces becomes one JSON text', async () => {
   const response = await fetch(`http://${store.address}/v3/kv/range`, { method: 'POST', body });
   const { kvs, count } = (await response.json()) as { kvs: unknown[]; count: string };
   expect([count, kvs.length]).toEqual(['100', 100]);
+});
+
+/** Revisions 502 and 1,003 each delete 5 MB. */
+async function deleteTwice(): Promise<void> {
+  for (let round = 0; round < 2; round++) {
+    await fill(500);
+    await store.node.submit({ request: { $case: 'deleteRange', value: { ...ALL, prevKv: false } } });
+  }
+}
+
+test('a watch gets each large revision as one message', async () => {
+  await deleteTwice();
+  const client = grpcClient(store.address, { 'grpc.max_receive_message_length': -1 });
+  const { path, requestSerialize, responseDeserialize } = WatchService.watch;
+  const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+  const value = { ...ALL, prevKv: true, startRevision: 502n, filters: [Filter.NOPUT] };
+  stream.on('error', () => undefined);
+  stream.write(WatchRequest.fromPartial({ requestUnion: { $case: 'createRequest', value } }));
+  const sizes: number[] = [];
+  for await (const { events } of stream as AsyncIterable<WatchResponse>) if (sizes.push(events.length) === 3) break;
+  stream.cancel();
+  client.close();
+  expect(sizes).toEqual([0, 500, 500]);
+});
+
+test('a watch as JSON gets each large revision as one line', async () => {
+  await deleteTwice();
+  const create = { key: btoa('k'), range_end: btoa('l'), prev_kv: true, start_revision: 502, filters: ['NOPUT'] };
+  const body = JSON.stringify({ create_request: create });
+  const response = await fetch(`http://${store.address}/v3/watch`, { method: 'POST', body });
+  const sizes: number[] = [];
+  for await (const line of createInterface(Readable.fromWeb(response.body as never))) {
+    const { result } = JSON.parse(line) as { result: { events?: unknown[] } };
+    if (sizes.push(result.events?.length ?? 0) === 3) break;
+  }
+  expect(sizes).toEqual([0, 500, 500]);
 });
 
 test('a watch whose client does not read is sent nothing beyond its window, and has everything later', async () => {

@@ -85,6 +85,9 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
   error: unknown;
   readonly #receive: (message: Res) => void;
   readonly #unheard: (() => void | Promise<void>)[] = [];
+  /** The length of the message to which a piece belongs. */
+  readonly #lengths = new Map<unknown, number>();
+  readonly #pieces: Uint8Array[] = [];
   #listener: Listener<Req> | undefined;
 
   constructor(facts: StreamFacts<Res> = {}) {
@@ -100,9 +103,15 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
 
   send(message: Res): boolean {
     if (this.isCancelled || this.ending !== undefined) return false;
-    if (this.isReading && this.unsent.length === 0) this.#receive(message);
+    if (this.isReading && this.unsent.length === 0) this.#take(message);
     else this.unsent.push(message);
     return this.unsent.length === 0;
+  }
+
+  /** The client gets the bytes of the whole message. */
+  sendPiece(piece: Uint8Array, length: number): boolean {
+    this.#lengths.set(piece, length);
+    return this.send(piece as Res);
   }
 
   end(): void {
@@ -149,9 +158,21 @@ export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream
   /** Takes all that waits. */
   read(): void {
     if (this.unsent.length === 0) return;
-    for (const message of this.unsent.splice(0)) this.#receive(message);
+    for (const message of this.unsent.splice(0)) this.#take(message);
     if (this.ending === 'ended') this.cancel();
     else this.#attempt(() => this.onDrain?.());
+  }
+
+  #take(message: Res): void {
+    const length = this.#lengths.get(message);
+    if (length === undefined) {
+      if (this.#pieces.length > 0) throw new Error('a message came between the pieces of another');
+      return this.#receive(message);
+    }
+    this.#lengths.delete(message);
+    this.#pieces.push(message as Uint8Array);
+    if (this.#pieces.reduce((sum, piece) => sum + piece.length, 0) >= length)
+      this.#receive(Buffer.concat(this.#pieces.splice(0)) as Res);
   }
 
   #deliver(): void {

@@ -5,6 +5,7 @@
 import { compareBytes } from '../../../shared/base/batch.ts';
 import type { Permit } from '../../../shared/base/budget.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
@@ -43,8 +44,8 @@ const NOTHING = new Uint8Array(0);
 const SHARED_BYTES_MAX = 64 * 1024;
 /** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
-/** Of the events of a large revision, which are held until the last one. */
-const HELD_BYTES_MAX = PREVIOUS_BYTES_MAX;
+/** Of the events of one revision. */
+const REVISION_BYTES_MAX = PREVIOUS_BYTES_MAX;
 
 /** What a watch takes of the heap, as measured, and how often it holds its bounds: as bytes and as texts. */
 const WATCH_BYTES = 1_500;
@@ -59,8 +60,19 @@ interface Open {
   isFresh: boolean;
   /** It gets nothing more, and keeps its id until the caller cancels it. */
   isOver: boolean;
-  /** The parts so far of a large revision, as encoded lists of events. */
-  held?: { readonly lists: Uint8Array[]; bytes: number } | undefined;
+  /** Of the events of a large revision, as far as it is measured. */
+  largeBytes: number;
+}
+
+/** A large revision that is being sent. Nothing may come between its pieces, and clients take nothing between fragments. */
+interface Sending {
+  readonly open: Open;
+  /** Of its message, if it is one. */
+  readonly length: number;
+  /** Of its events. */
+  missingBytes: number;
+  /** Answers that wait for its end. Requests wait too, so there are two for each watch at most. */
+  readonly later: Answer[];
 }
 
 export function watchService(store: ServedStore): ServedService {
@@ -124,6 +136,7 @@ class WatchStream {
    */
   #late: bigint | undefined;
   #isFull = false;
+  #sending: Sending | undefined;
 
   constructor(store: ServedStore, stream: Stream<Answer>, latest: LatestAnswer) {
     this.#latest = latest;
@@ -138,7 +151,7 @@ class WatchStream {
     const unlisten = node.watches.listen(() => this.#answerProgress());
     stream.onDrain = () => {
       this.#isFull = false;
-      for (const { watcher } of this.#open.values()) node.watches.resume(watcher);
+      this.#resumeWatches();
     };
     stream.onCancelled(() => {
       stopTimer();
@@ -179,7 +192,15 @@ class WatchStream {
       id = this.#nextId++;
     }
     const watcher = this.#watcher(id, request);
-    const open = { id, watcher, permit, wantsProgress: request.progressNotify, isFresh: false, isOver: false };
+    const open = {
+      id,
+      watcher,
+      permit,
+      wantsProgress: request.progressNotify,
+      isFresh: false,
+      isOver: false,
+      largeBytes: 0,
+    };
     this.#open.set(idKey(id), open);
     this.#send({ watchId: id, created: true });
     // Sending may have ended the stream.
@@ -223,11 +244,9 @@ class WatchStream {
         if (open === undefined) return;
         open.isFresh = true;
         const previous = prevKv ? rows : undefined;
-        if (isPart || open.held !== undefined) {
-          this.#hold(open, toSent(events, previous), revision);
-          if (!isPart) this.#sendHeld(open, revision, fragment);
-          return;
-        }
+        if (open.largeBytes > 0)
+          return this.#sendPart(open, listsOf(toSent(events, previous)), revision, fragment, isPart);
+        if (events.length === 0) return;
         const answers = (): WatchResponse[] => {
           return partsOf(toSent(events, previous), revision, fragment).map(({ upTo, ...part }) =>
             this.#answer({ watchId: id, ...part }, upTo),
@@ -237,7 +256,14 @@ class WatchStream {
         for (const answer of isShared ? this.#latest.of(events, answers, id, BigInt(revision)) : answers())
           this.#write(answer);
       },
-      hasRoom: () => !this.#isFull,
+      measure: (events, revision, rows) => {
+        const open = this.#open.get(key);
+        if (open === undefined) return;
+        for (const { length } of listsOf(toSent(events, prevKv ? rows : undefined))) open.largeBytes += length;
+        // Its caller cannot get this revision, and must list the keys anew. That is what clients do after a compaction.
+        if (open.largeBytes > REVISION_BYTES_MAX) this.#compacted(open, revision + 1);
+      },
+      hasRoom: () => !this.#isFull && (this.#sending === undefined || this.#sending.open.id === id),
       compacted: (revision) => {
         const open = this.#open.get(key);
         if (open !== undefined) this.#compacted(open, revision);
@@ -246,36 +272,44 @@ class WatchStream {
     };
   }
 
-  #hold(open: Open, events: readonly SentEvent[], revision: number): void {
-    const held = (open.held ??= { lists: [], bytes: 0 });
-    for (const part of packed(events.map((event) => [event]))) {
-      const list = WatchResponse.encode({ ...this.#answer({ events: part }), header: undefined }).finish();
-      held.lists.push(list);
-      held.bytes += list.length;
+  /** A message is the sum of its fields, so it can leave in pieces once its length is known. */
+  #sendPart(open: Open, lists: readonly Uint8Array[], revision: number, asFragments: boolean, isPart: boolean): void {
+    const stream = this.#stream;
+    const headOf = (fragment: boolean): Buffer =>
+      watch.responseSerialize(this.#answer({ watchId: open.id, fragment }, revision));
+    const head = this.#sending === undefined && !asFragments ? headOf(false) : undefined;
+    const length = (head?.length ?? 0) + open.largeBytes;
+    const sending = (this.#sending ??= { open, length, missingBytes: open.largeBytes, later: [] });
+    stream.pause();
+    if (head !== undefined) this.#isFull = !stream.sendPiece(head, length);
+    for (const list of lists) {
+      sending.missingBytes -= list.length;
+      this.#isFull = asFragments
+        ? !stream.send(Buffer.concat([headOf(sending.missingBytes > 0), list]))
+        : !stream.sendPiece(list, sending.length);
     }
-    // Its caller cannot get this revision, and must list the keys anew. That is what clients do after a compaction.
-    if (held.bytes > HELD_BYTES_MAX) this.#compacted(open, revision + 1);
+    if (isPart) return;
+    // Its previous values were compacted after it was measured.
+    if (sending.missingBytes !== 0) return this.#breakOff();
+    [this.#sending, open.largeBytes] = [undefined, 0];
+    for (const answer of sending.later) this.#write(answer);
+    this.#resumeWatches();
+    stream.resume();
   }
 
-  /**
-   * A message is the sum of its fields, so the events need not be encoded again. Clients take no other answer between
-   * two fragments.
-   */
-  #sendHeld(open: Open, revision: number, takesFragments: boolean): void {
-    if (open.held === undefined) return;
-    const { lists } = open.held;
-    open.held = undefined;
-    while (lists.length > 0) {
-      const events = lists.splice(0, takesFragments ? 1 : lists.length);
-      const rest = this.#answer({ watchId: open.id, fragment: lists.length > 0 }, revision);
-      this.#write(Buffer.concat([watch.responseSerialize(rest), ...events]));
-    }
+  /** Only the end of the stream takes back a part of a revision. Its client then asks again, and hears why. */
+  #breakOff(): void {
+    this.#stream.fail(new SynodError('UNAVAILABLE', 'a large revision could not be sent to its end'));
+  }
+
+  #resumeWatches(): void {
+    for (const { watcher } of this.#open.values()) this.#store.node.watches.resume(watcher);
   }
 
   #compacted(open: Open, revision: number): void {
     this.#store.node.watches.delete(open.watcher);
     open.isOver = true;
-    open.held = undefined;
+    if (this.#sending?.open === open) return this.#breakOff();
     this.#send({ watchId: open.id, canceled: true, compactRevision: BigInt(revision) }, 0);
   }
 
@@ -298,6 +332,7 @@ class WatchStream {
     const open = this.#open.get(idKey(id));
     if (open === undefined) return;
     this.#close(open);
+    if (this.#sending?.open === open) return this.#breakOff();
     this.#send({ watchId: id, canceled: true, cancelReason });
     // It may have been the last one that was behind.
     this.#answerProgress();
@@ -330,7 +365,7 @@ class WatchStream {
   /** Tells watches that want it, and that heard nothing since the last time, that nothing has happened. */
   #tellProgress(): void {
     // A client that does not read gets nothing beyond its window.
-    if (this.#isFull) return;
+    if (this.#isFull || this.#sending !== undefined) return;
     for (const open of this.#open.values()) {
       const revision = this.#store.node.watches.syncedAt(open.watcher);
       if (open.wantsProgress && !open.isFresh && revision !== undefined) this.#send({ watchId: open.id }, revision);
@@ -343,7 +378,8 @@ class WatchStream {
   }
 
   #write(answer: Answer): void {
-    if (!this.#stream.send(answer)) this.#isFull = true;
+    if (this.#sending !== undefined) this.#sending.later.push(answer);
+    else if (!this.#stream.send(answer)) this.#isFull = true;
   }
 
   #answer(response: Partial<WatchResponse>, revision?: number): WatchResponse {
@@ -401,6 +437,14 @@ function oneToSent(event: Event, rows: ReadableRows | undefined): SentEvent {
     kv: keyValue(key, state, isDelete ? NOTHING : value),
     prevKv: previous === undefined || previous.version === 0 ? undefined : keyValue(key, previous, previous.value),
   };
+}
+
+/** The events as encoded fields of answers, in lists that fit into one. */
+function listsOf(events: readonly SentEvent[]): Uint8Array[] {
+  const empty = WatchResponse.create();
+  return packed(events.map((event) => [event])).map((list) =>
+    WatchResponse.encode({ ...empty, events: list }).finish(),
+  );
 }
 
 interface Part {

@@ -35,9 +35,11 @@ export interface Watcher {
   readonly hasRoom: () => boolean;
   /**
    * Takes all events up to `revision` that it has not had. A large revision comes in parts; `isPart` is true for all
-   * but the last one, which may be empty. Its client must not get a revision that may never be complete.
+   * but the last one, which may be empty.
    */
   readonly take: (events: readonly Event[], revision: number, rows: ReadableRows, isPart: boolean) => void;
+  /** If given, it is shown all parts of a large revision before it takes the first. It needs no room for that. */
+  readonly measure?: (events: readonly Event[], revision: number, rows: ReadableRows) => void;
   /** What it should have had next is compacted. It gets nothing more. */
   readonly compacted: (revision: number) => void;
   /** The store cannot be read here any more, or `take` has thrown. It gets nothing more. */
@@ -52,6 +54,19 @@ interface Watch {
   next: number;
   /** `full`: behind, and waits for `resume`. `in parts`: it is getting the large revision `next`. */
   state: 'synced' | 'behind' | 'full' | 'in parts' | 'ended';
+  /** How far it is with a large revision, also while it is `full`. */
+  large?: Large | undefined;
+}
+
+interface Large {
+  readonly items: readonly (Event | Mark)[];
+  pass: 'measure' | 'take';
+  nextPart: (rows: ReadableRows) => Part;
+}
+
+interface Part {
+  readonly events: Event[];
+  readonly isLast: boolean;
 }
 
 /** Events that are read at a time after a command, and to catch up. */
@@ -75,8 +90,9 @@ export class Watches {
   #isCatchingUp = false;
   /** Some synced watches may not have had `#revision` yet, so no listener may be told. */
   #isAdvancing = false;
-  /** A watcher holds the parts of a revision until the last one, so they get large revisions one after the other. */
-  readonly #inParts: Steps<void>[] = [];
+  /** They get their large revisions one after the other, each as far as it has room. */
+  readonly #inParts = new Set<Watch>();
+  #isGivingParts = false;
 
   constructor(ports: WatchPorts) {
     this.#ports = ports;
@@ -129,6 +145,7 @@ export class Watches {
   resume(watcher: Watcher): void {
     const watch = this.#watches.get(watcher);
     if (watch?.state !== 'full') return;
+    if (watch.large !== undefined) return this.#queueForParts(watch);
     this.#file(watch);
     this.#catchUp();
   }
@@ -232,10 +249,14 @@ export class Watches {
       const below = over?.revision ?? marks[0]?.revision ?? history.upTo + 1;
       const events = wanted.filter(({ revision }) => revision < below);
       watch.next = below;
-      if (events.length > 0) this.#hand(watch, events, below - 1, rows, false);
+      if (events.length > 0) this.#hand(watch, () => watcher.take(events, below - 1, rows, false));
       else if (watch.state === 'behind') {
         const items = [...wanted, ...marks].filter(({ revision }) => revision === below);
-        this.#giveInParts(watch, items);
+        this.#giveLarge(
+          watch,
+          items.sort((a, b) => a.sub - b.sub),
+          rows,
+        );
         return bytes;
       }
       this.#file(watch);
@@ -245,62 +266,64 @@ export class Watches {
     return 0;
   }
 
-  /** The first part goes at once: a watch of a few keys need not wait for those that get all of a large deletion. */
-  #giveInParts(watch: Watch, items: (Event | Mark)[]): void {
-    this.#set(watch, 'in parts');
-    const parts = this.#parts(
-      watch,
-      items.sort((a, b) => a.sub - b.sub),
-    );
-    if (parts.next().done !== true && this.#inParts.push(parts) === 1) this.#run(this.#finishParts());
-  }
-
-  *#finishParts(): Steps<void> {
-    for (let [parts] = this.#inParts; parts !== undefined; [parts] = this.#inParts) {
-      yield* parts;
-      this.#inParts.shift();
-    }
-  }
-
-  *#parts(watch: Watch, items: readonly (Event | Mark)[]): Steps<void> {
+  /** A watch of a few keys need not wait for those that get all of a large deletion. */
+  #giveLarge(watch: Watch, items: readonly (Event | Mark)[], rows: ReadableRows): void {
     const { watcher, next: revision } = watch;
-    // Each step has a view of its own.
-    let current: ReadableRows;
-    const events = eventsOf(
-      { get: (key) => current.get(key), range: (from, below) => current.range(from, below) },
-      items,
-      watcher.bounds,
-    );
-    let count = 0;
-    const givePart = (rows: ReadableRows): void => {
-      if (this.#endIfCompacted(watch, rows)) return;
-      current = rows;
-      const part: Event[] = [];
-      let step = events.next();
-      for (let bytes = 0; step.value !== undefined; step = events.next()) {
-        part.push(step.value);
-        if ((bytes += sizeOf(step.value, watcher, rows)) >= TAKEN_BYTES_MAX / 4) break;
-      }
-      const isLast = step.done === true;
-      count += part.length;
-      if ((isLast ? count : part.length) > 0) this.#hand(watch, part, revision, rows, !isLast);
-      if (!isLast) return;
-      watch.next = revision + 1;
-      this.#file(watch);
-    };
-    // Once it is filed, it may soon be in parts again, for a later revision.
-    const isUnderWay = (): boolean => watch.state === 'in parts' && watch.next === revision;
-    while (isUnderWay()) {
-      this.#view(givePart);
-      if (isUnderWay()) yield;
+    const { events, isLast } = partsOf(items, watcher)(rows);
+    if (isLast) {
+      watch.next++;
+      if (events.length > 0) this.#hand(watch, () => watcher.take(events, revision, rows, false));
+      return this.#file(watch);
     }
-    this.#catchUp();
-    this.#tellListeners();
+    watch.large = { items, pass: watcher.measure ? 'measure' : 'take', nextPart: partsOf(items, watcher) };
+    this.#queueForParts(watch);
   }
 
-  #hand({ watcher }: Watch, events: readonly Event[], revision: number, rows: ReadableRows, isPart: boolean): void {
+  #queueForParts(watch: Watch): void {
+    this.#set(watch, 'in parts');
+    if (this.#isGivingParts) return;
+    this.#isGivingParts = true;
+    this.#run(this.#giveParts(false));
+  }
+
+  /** A watch that has room goes on without a look at the memory: as JSON, its own message may be what fills that. */
+  *#giveParts(hasWaited: boolean): Steps<void> {
+    for (const watch of this.#inParts) {
+      // Not within the work that has queued it.
+      yield;
+      if (!hasWaited && this.#ports.answers.isFull)
+        return whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#giveParts(true)));
+      hasWaited = false;
+      while (watch.state === 'in parts') {
+        this.#view((rows) => this.#givePart(watch, rows));
+        yield;
+      }
+      this.#catchUp();
+      this.#tellListeners();
+    }
+    this.#isGivingParts = false;
+  }
+
+  #givePart(watch: Watch, rows: ReadableRows): void {
+    const { watcher, next: revision, large } = watch;
+    if (large === undefined || this.#endIfCompacted(watch, rows)) return;
+    if (large.pass === 'take' && !watcher.hasRoom()) return this.#set(watch, 'full');
+    const { events, isLast } = large.nextPart(rows);
+    if (large.pass === 'measure') {
+      this.#hand(watch, () => watcher.measure?.(events, revision, rows));
+      if (isLast) [large.pass, large.nextPart] = ['take', partsOf(large.items, watcher)];
+      return;
+    }
+    if (events.length > 0 || isLast) this.#hand(watch, () => watcher.take(events, revision, rows, !isLast));
+    if (!isLast) return;
+    watch.large = undefined;
+    watch.next++;
+    this.#file(watch);
+  }
+
+  #hand({ watcher }: Watch, give: () => void): void {
     try {
-      watcher.take(events, revision, rows, isPart);
+      give();
     } catch (error) {
       // Damage goes to the view, which stops the log, so that a state transfer repairs it (R16).
       if (error instanceof Damage || error instanceof StoreDamage) throw error;
@@ -327,6 +350,8 @@ export class Watches {
     watch.state = state;
     this.#behind.delete(watch);
     if (state === 'behind') this.#behind.add(watch);
+    this.#inParts.delete(watch);
+    if (state === 'in parts') this.#inParts.add(watch);
     if (state === 'synced') this.#synced.add(watch);
     else this.#synced.delete(watch);
   }
@@ -363,6 +388,26 @@ function concerns(mark: Mark, { bounds, wants }: Watcher): boolean {
 function sizeOf({ key, value, before }: Event, { readsPrevious }: Watcher, rows: ReadableRows): number {
   const previous = readsPrevious === true ? (eventAt(rows, before)?.size ?? 0) : 0;
   return EVENT_BYTES + key.length + value.length + previous;
+}
+
+/** Each call of the result reads the next part, in a view of its own. */
+function partsOf(items: readonly (Event | Mark)[], watcher: Watcher): Large['nextPart'] {
+  let current: ReadableRows;
+  const all = eventsOf(
+    { get: (key) => current.get(key), range: (from, below) => current.range(from, below) },
+    items,
+    watcher.bounds,
+  );
+  return (rows) => {
+    current = rows;
+    const events: Event[] = [];
+    let step = all.next();
+    for (let bytes = 0; step.value !== undefined; step = all.next()) {
+      events.push(step.value);
+      if ((bytes += sizeOf(step.value, watcher, rows)) >= TAKEN_BYTES_MAX / 4) break;
+    }
+    return { events, isLast: step.done === true };
+  };
 }
 
 /** Yields undefined where it is time for a pause. */

@@ -39,7 +39,7 @@ export interface ServedCall {
   respond(message: Buffer, status?: CallStatus): void;
   /** Sends a message. `onSent`: it has left, as far as the caller takes it; not called for a call that was cancelled. */
   write(message: Buffer, onSent?: () => void): void;
-  /** Sends the next piece of the only message of the answer, which has `length` bytes in all. */
+  /** Sends the next piece of a message, which has `length` bytes in all. */
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void;
   /** Ends the call once everything before is sent. */
   end(status?: CallStatus): void;
@@ -130,7 +130,9 @@ export class Call implements ServedCall {
   #first: Waiting | undefined;
   #last: Waiting | undefined;
   /** How the answer is sent. The client of a stream may take its time. */
-  form: 'whole' | 'pieces' | 'stream' = 'whole';
+  form: 'unary' | 'stream' = 'unary';
+  /** Of a message that is sent in pieces. */
+  #missingBytes = 0;
   #status: CallStatus | undefined;
   #state: 'open' | 'done' = 'open';
 
@@ -223,8 +225,8 @@ export class Call implements ServedCall {
 
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
     if (!this.isOpen) return;
-    if (this.form !== 'pieces') this.#enqueue(prefixOf(length), undefined);
-    this.form = 'pieces';
+    if (this.#missingBytes === 0) this.#enqueue(prefixOf((this.#missingBytes = length)), undefined);
+    this.#missingBytes -= piece.length;
     this.#enqueue(Buffer.from(piece.buffer, piece.byteOffset, piece.length), onSent);
     this.#carrier.send(this);
   }

@@ -41,7 +41,8 @@ export class HttpCall implements ServedCall {
   readonly #method: JsonMethod;
   readonly #isStream: boolean;
   readonly #pieces: Buffer[] = [];
-  /** For the only message of the answer, until it is JSON. */
+  #gatheredBytes = 0;
+  /** For the message at hand, until it is JSON. */
   #reserved: Permit | undefined;
   #isDone = false;
   #isPaused = false;
@@ -120,7 +121,11 @@ export class HttpCall implements ServedCall {
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
     if (!this.#reserve(length)) return this.onCancelled?.();
     this.#pieces.push(Buffer.from(piece));
-    onSent();
+    this.#gatheredBytes += piece.length;
+    if (!this.#isStream || this.#gatheredBytes < length) return onSent();
+    this.write(Buffer.concat(this.#pieces.splice(0)), onSent);
+    this.#reserved?.release();
+    [this.#reserved, this.#gatheredBytes] = [undefined, 0];
   }
 
   /** False if the call has failed instead. */

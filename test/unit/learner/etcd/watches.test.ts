@@ -1,5 +1,6 @@
 /** Goal: a watch has every event once, in order, or hears that it cannot. Method: watches over a store in memory, whose turns the test gives. */
 import { describe, expect, jest, test } from '@jest/globals';
+import type { Permit } from '../../../../shared/base/budget.ts';
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { ByBounds } from '../../../../services/learner/etcd/by-bounds.ts';
 import { Watches } from '../../../../services/learner/etcd/watches.ts';
@@ -60,6 +61,39 @@ test('a watch gets nothing while the memory for answers is full, and everything 
   unsent.release();
   world.settle();
   expect([heard, world.answers.used]).toEqual([[2, 3], 0]);
+});
+
+test.each([
+  ['a large value', ['a'], false],
+  ['a revision in parts', ['a', 'b', 'c'], true],
+])('%s goes to many watches only as the memory for answers allows (R14)', (_, keys, isDeleted) => {
+  const world = new World();
+  const { answers } = world;
+  answers.force(answers.max - 5_000_000);
+  const unsent: Permit[] = [];
+  const fill = (): void => keys.forEach((key) => world.store.put(key, 'x'.repeat(1_500_000)));
+  if (isDeleted) fill();
+  const all = Array.from({ length: 50 }, () => {
+    const state = { events: 0, hasRoom: true };
+    const take: Watcher['take'] = ({ length }) => {
+      unsent.push(answers.force(length * 1_500_000));
+      [state.events, state.hasRoom] = [state.events + length, false];
+    };
+    const bounds = boundsOf(utf8('a'), utf8('e'));
+    return { state, ...world.watch(0, { bounds, readsPrevious: true, take, hasRoom: () => state.hasRoom }) };
+  });
+  if (isDeleted) world.store.delete('a', 'e');
+  else fill();
+  world.watches.advance();
+  for (world.settle(); unsent.length > 0; world.settle()) {
+    expect(answers.used - answers.max).toBeLessThan(5_000_000);
+    for (const permit of unsent.splice(0)) permit.release();
+    for (const { state, watcher } of all) {
+      state.hasRoom = true;
+      world.watches.resume(watcher);
+    }
+  }
+  expect(all.map(({ state }) => state.events)).toEqual(Array(50).fill(keys.length));
 });
 
 describe('a watch that reads replaced values', () => {
@@ -320,7 +354,7 @@ describe('a large deletion', () => {
     return world;
   }
 
-  test('comes in parts, after the first ones to one watch after the other, and holds up no watch that has little or nothing of it', () => {
+  test('comes in parts, to one watch after the other, and holds up no watch that has little or nothing of it', () => {
     const world = filled();
     const taken: string[] = [];
     const watch = (name: string, wished = bounds): Watcher =>
@@ -335,7 +369,10 @@ describe('a large deletion', () => {
     world.watches.advance();
     expect(world.watches.syncedAt(other)).toBe(1_202);
     world.settle();
-    expect(taken.join()).toBe('first 500…,first 500…,second 500…,first 200,second 500…,narrow 1,second 200');
+    expect(taken.filter((each) => each !== 'narrow 1').join()).toBe(
+      'first 500…,first 500…,first 200,second 500…,second 500…,second 200',
+    );
+    expect(taken.slice(0, 3)).toContain('narrow 1');
     expect(world.watches.behind).toBe(0);
   });
 
@@ -345,7 +382,7 @@ describe('a large deletion', () => {
     const [first, full, last] = [{}, { hasRoom: () => hasRoom }, {}].map((more) => world.watch(0, { bounds, ...more }));
     world.store.delete('k', 'l');
     world.watches.advance();
-    world.settle(1);
+    while (first!.heard.length === 0) world.settle(1);
     const had = first!.heard.length;
     world.watches.delete(first!.watcher);
     hasRoom = false;
