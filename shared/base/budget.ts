@@ -28,6 +28,11 @@ export class Permit {
     this.#giveBack(-bytes);
   }
 
+  /** Gives so many of its bytes back, fewer than it has. */
+  shrink(bytes: number): void {
+    this.grow(-bytes);
+  }
+
   /** A second call does nothing. */
   release(): void {
     const bytes = this.#bytes;

@@ -1,5 +1,6 @@
 /** One call: what its caller sends, and what its handler answers. */
 import type { Permit } from '../../base/budget.ts';
+import { deflate } from './gzip.ts';
 import type { RequestHeaders } from './headers.ts';
 import type { MessageReader } from './message-reader.ts';
 import { framed, prefixOf } from './output.ts';
@@ -53,7 +54,12 @@ export interface ServedCall {
 /** How the methods of a server are called. */
 export type Route =
   /** One request. `handle` answers with `respond`, or with `write` and `end`, now or later. */
-  | { readonly kind: 'single'; readonly handle: (request: Buffer, call: ServedCall) => void }
+  | {
+      readonly kind: 'single';
+      readonly handle: (request: Buffer, call: ServedCall) => void;
+      /** A call was refused for lack of memory, before `handle`. */
+      readonly onRefused?: (code: number) => void;
+    }
   | { readonly kind: 'stream'; readonly open: (call: ServedCall) => CallListener };
 
 /** The connection of a call. */
@@ -167,12 +173,17 @@ export class Call implements ServedCall {
     return this.#state === 'open' && this.#status === undefined;
   }
 
+  /** Whether its messages may be compressed, in both directions. */
+  get isGzip(): boolean {
+    return this.headers.encoding === 'gzip';
+  }
+
   start(fields: Fields = []): void {
     if (this.#state === 'open' && !this.hasStarted) this.#carrier.start(this, fields);
   }
 
   respond(message: Buffer, status: CallStatus = OK): void {
-    if (this.isOpen && status === OK && !this.hasWaiting && this.#carrier.sendNow(this, message)) {
+    if (this.isOpen && status === OK && this.#sendNow(message)) {
       this.#state = 'done';
       this.permit?.release();
       this.#carrier.end(this, OK);
@@ -195,6 +206,10 @@ export class Call implements ServedCall {
     this.#carrier.send(this);
   }
 
+  #sendNow(message: Buffer): boolean {
+    return !this.hasWaiting && !this.isGzip && this.#carrier.sendNow(this, message);
+  }
+
   #enqueue(bytes: Buffer, onSent: (() => void) | undefined): void {
     const waiting = { bytes, at: 0, onSent, permit: this.#carrier.hold(WAITING_BYTES + bytes.length), next: undefined };
     if (this.#last === undefined) this.#first = waiting;
@@ -204,6 +219,8 @@ export class Call implements ServedCall {
 
   /** A small message is copied, because it may keep a whole pool of Node alive. A large one may be shared by many calls. */
   #enqueueMessage(message: Buffer, onSent: (() => void) | undefined): void {
+    const deflated = this.isGzip ? deflate(message) : undefined;
+    if (deflated !== undefined) return this.#enqueue(framed(deflated, 'compressed'), onSent);
     if (message.length <= PAYLOAD_BYTES_MAX) return this.#enqueue(framed(message), onSent);
     this.#enqueue(prefixOf(message.length), undefined);
     this.#enqueue(message, onSent);
@@ -218,7 +235,7 @@ export class Call implements ServedCall {
   write(message: Buffer, onSent?: () => void): void {
     if (!this.isOpen) return;
     this.form = 'stream';
-    if (!this.hasWaiting && this.#carrier.sendNow(this, message)) return onSent?.();
+    if (this.#sendNow(message)) return onSent?.();
     this.#enqueueMessage(message, onSent);
     if (this.hasWaiting) this.#carrier.send(this);
   }

@@ -244,7 +244,13 @@ export class Connection implements Carrier {
   start(call: Call, fields: Fields = []): void {
     if (call.hasStarted) return;
     call.hasStarted = true;
-    this.#output.headers(0, call.stream, call.isHttp ? this.#headers.http(fields) : this.#headers.start(fields));
+    this.#output.headers(
+      0,
+      call.stream,
+      call.isHttp
+        ? this.#headers.http(fields)
+        : this.#headers.start(call.isGzip ? [...fields, ['grpc-encoding', 'gzip']] : fields),
+    );
     this.#soon();
   }
 

@@ -7,6 +7,8 @@ import type { CallStatus } from './response-headers.ts';
 const JOINED_BYTES = 4_096;
 
 export class MessageReader {
+  /** Of the message whose length is known, or that was taken last. */
+  isCompressed = false;
   readonly #bytesMax: number;
   /** What has come and is not part of `#message`. */
   #pieces: Buffer[] = [];
@@ -57,8 +59,7 @@ export class MessageReader {
   nextLength(): number | CallStatus | undefined {
     if (this.#length !== undefined || this.#bytes < PREFIX_BYTES) return this.#length;
     const prefix = this.#cut(PREFIX_BYTES);
-    if (prefix[0] !== 0)
-      return { code: STATUS.unimplemented, message: 'a compressed message came; send messages uncompressed' };
+    this.isCompressed = prefix[0] !== 0;
     const length = prefix.readUInt32BE(1);
     if (length <= this.#bytesMax) return (this.#length = length);
     return {

@@ -158,9 +158,9 @@ export class Output {
 }
 
 /** A message with its prefix, in memory of its own: it may wait for long, and would keep a whole pool of Node alive. */
-export function framed(message: Buffer): Buffer {
+export function framed(message: Buffer, form: 'plain' | 'compressed' = 'plain'): Buffer {
   const out = Buffer.allocUnsafeSlow(PREFIX_BYTES + message.length);
-  out[0] = 0;
+  out[0] = form === 'plain' ? 0 : 1;
   out.writeUInt32BE(message.length, 1);
   message.copy(out, PREFIX_BYTES);
   return out;

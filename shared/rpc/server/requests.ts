@@ -7,6 +7,7 @@ import type { CallListener, Carrier, Route } from './call.ts';
 import { unpadded } from './frame-reader.ts';
 import { CODE, ConnectionError, FLAG, FRAME, WINDOW_BYTES } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
+import { GZIP_BYTES, inflate, inflatedBytesMax } from './gzip.ts';
 import type { RequestHeaders } from './headers.ts';
 import { HeaderDecoder } from './hpack.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
@@ -225,12 +226,29 @@ export class Requests {
     if (typeof length !== 'number') this.#refuse(call, length);
     else if (call.request !== undefined)
       this.#refuse(call, { code: STATUS.internal, message: 'this method takes one request, and more came' });
+    else if (call.reader.isCompressed && !call.isGzip)
+      this.#refuse(call, { code: STATUS.internal, message: 'a compressed message came without grpc-encoding' });
     else if (call.admission === 'none') this.#admit(call, length);
-    const message = call.isOpen && call.admission === 'admitted' ? call.reader.take() : undefined;
+    const message = call.isOpen && call.admission === 'admitted' ? this.#take(call) : undefined;
     if (message === undefined) return false;
     if (call.listener === undefined) call.request = message;
     else this.#handOver(call, call.listener, message);
     return true;
+  }
+
+  /** The message that is admitted, once it is whole. */
+  #take(call: Call): Buffer | undefined {
+    const sent = call.reader.take();
+    if (sent === undefined || !call.reader.isCompressed) return sent;
+    const message = inflate(sent, this.#hub.limits.messageBytesMax);
+    if (!Buffer.isBuffer(message)) return void this.#refuse(call, message);
+    call.permit?.shrink(this.#bytesOf(call, sent.length) - message.length);
+    return message;
+  }
+
+  /** A compressed message counts as all that it may become, until it is inflated. */
+  #bytesOf({ reader }: Call, length: number): number {
+    return length + (reader.isCompressed ? inflatedBytesMax(length, this.#hub.limits.messageBytesMax) : 0);
   }
 
   #admit(call: Call, length: number): void {
@@ -240,18 +258,19 @@ export class Requests {
     const { admission } = this.#hub;
     const isStream = call.route.kind === 'stream';
     const overhead = isStream ? MESSAGE_BYTES : CALL_BYTES;
-    call.permit = admission.tryAdmit(overhead + length);
+    const bytes = overhead + this.#bytesOf(call, length);
+    call.permit = admission.tryAdmit(bytes);
     if (call.permit !== undefined) return;
-    if (isStream && length <= SMALL_MESSAGES.bytes) {
+    if (isStream && length <= SMALL_MESSAGES.bytes + (call.reader.isCompressed ? GZIP_BYTES : 0)) {
       if (call.messagesInWork >= SMALL_MESSAGES.inWork) call.admission = 'throttled';
-      else call.permit = admission.memory.requests.force(overhead + length);
+      else call.permit = admission.memory.requests.force(bytes);
       return;
     }
     const heldBytes = overhead + Math.min(length, call.reader.bytes + call.receiveWindow);
     // A stream is never refused for a message: earlier ones have had their effects, and its window holds it back.
     if (!isStream && !admission.mayWait(call.peer, heldBytes)) return this.#refuseForMemory(call);
     call.admission = 'waiting';
-    call.giveUp = admission.wait(call.peer, overhead + length, heldBytes, (permit) => this.#onAdmitted(call, permit));
+    call.giveUp = admission.wait(call.peer, bytes, heldBytes, (permit) => this.#onAdmitted(call, permit));
     this.#hub.expireAt(this.#waitsUntil(call));
   }
 
@@ -281,6 +300,7 @@ export class Requests {
     call.giveUp?.();
     call.admission = 'none';
     this.#hub.refused('memory');
+    if (call.route.kind === 'single') call.route.onRefused?.(this.#hub.overloaded.code);
     call.fail(this.#hub.overloaded);
   }
 
@@ -373,7 +393,7 @@ function refusalOf(headers: RequestHeaders, route: Route | undefined): CallStatu
   if (Number.isNaN(headers.timeoutMs)) return { code: STATUS.internal, message: 'grpc-timeout is no time' };
   if (route === undefined)
     return { code: STATUS.unimplemented, message: `there is no method ${headers.path.slice(0, QUOTED_MAX)}` };
-  if (headers.encoding === 'identity') return undefined;
-  const message = `messages compressed with ${headers.encoding.slice(0, QUOTED_MAX)} are not taken; send them with grpc-encoding identity`;
-  return { code: STATUS.unimplemented, message, fields: [['grpc-accept-encoding', 'identity']] };
+  if (headers.encoding === 'identity' || headers.encoding === 'gzip') return undefined;
+  const message = `messages compressed with ${headers.encoding.slice(0, QUOTED_MAX)} are not taken; send them with grpc-encoding identity or gzip`;
+  return { code: STATUS.unimplemented, message, fields: [['grpc-accept-encoding', 'identity,gzip']] };
 }

@@ -219,16 +219,16 @@ describe('unary calls', () => {
     expect(turns.size).toBeGreaterThanOrEqual(7);
   });
 
-  test('a compressed request is refused, and an uncompressed one is not', async () => {
+  test('a request that is compressed otherwise than with gzip is refused, and an uncompressed one is not', async () => {
     const server = await start();
-    const gzip = grpcClient(server.address, {
-      'grpc.default_compression_algorithm': compressionAlgorithms.gzip,
+    const deflating = grpcClient(server.address, {
+      'grpc.default_compression_algorithm': compressionAlgorithms.deflate,
     });
     cleanups.push(() => {
-      gzip.close();
+      deflating.close();
     });
     const error = await new Promise<ServiceError | null>((resolve) => {
-      gzip.makeUnaryRequest(Echo.say.path, json.requestSerialize, json.responseDeserialize, { say: 'x' }, resolve);
+      deflating.makeUnaryRequest(Echo.say.path, json.requestSerialize, json.responseDeserialize, { say: 'x' }, resolve);
     });
     expect(error?.code).toBe(status.UNIMPLEMENTED);
     expect(error?.details).toContain('gzip');
