@@ -129,7 +129,7 @@ export const learnerSettings = z
     }),
     'store.progress': duration({
       describe: 'how often a watch that wants it hears that nothing has happened',
-      default: '10m',
+      default: '5s',
       min: 100,
     }),
     'compare.interval': duration({

@@ -324,8 +324,6 @@ export class Host {
       ...port,
       ...options,
       facing: 'clients',
-      // Clients of etcd spread by themselves, and their watches go on.
-      connectionAgeMsMax: Infinity,
       log: this.log,
       admit: (call) => admit(call, rights),
     });

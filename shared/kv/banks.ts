@@ -12,7 +12,7 @@ import { KIND } from './rows.ts';
 
 const UPPER = 128;
 /** These belong to the store itself, whatever state it holds. In ascending order. */
-const COMMON: readonly number[] = [KIND.head, KIND.alarm, KIND.member, KIND.install];
+const COMMON: readonly number[] = [KIND.head, KIND.alarm, KIND.member, KIND.install, KIND.leader];
 /** What one call of `clearIdle` removes. Part of what its commands mean: never change it. */
 const CLEARED = { rows: 4_000, bytes: 4 * 1024 * 1024 };
 

@@ -20,6 +20,8 @@ export const REFUSALS = {
   'mvcc: database space exceeded': 'RESOURCE_EXHAUSTED',
   'too many requests': 'RESOURCE_EXHAUSTED',
   'no leader': 'UNAVAILABLE',
+  'not leader': 'FAILED_PRECONDITION',
+  'bad leader transferee': 'FAILED_PRECONDITION',
   'member not found': 'NOT_FOUND',
   'given member URLs are invalid': 'INVALID_ARGUMENT',
   'member ID already exist': 'FAILED_PRECONDITION',

@@ -20,7 +20,7 @@ import { install } from './install.ts';
 import { Clock, grant, renew, revoke } from './leases.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { ATOMIC_VERSION } from './marks.ts';
-import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
+import { addMember, nameLeader, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
 import { Access, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
@@ -300,6 +300,8 @@ function manage({ rows, head, version }: State, change: Change | undefined): voi
       return promoteMember(rows, change.value.ID);
     case 'memberRemove':
       return removeMember(rows, change.value.ID, version);
+    case 'moveLeader':
+      return nameLeader(rows, change.value);
     case 'authEnable':
       return enableAuth(rows, change.value.tokenKey);
     case 'authDisable':

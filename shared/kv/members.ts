@@ -14,6 +14,9 @@ const UNSTARTED_MAX = 100;
 /** From this version of commands on, the last member is not removed. */
 const LAST_MEMBER_VERSION = 5;
 
+/** From this version of commands on, a member can be named as the leader. */
+export const MOVE_LEADER_VERSION = 9;
+
 /** In the order of their ids. */
 export function membersOf(rows: ReadableRows): Member[] {
   return [...rows.range(...rowKeys.all(KIND.member))].map(({ value }) => Member.decode(value));
@@ -68,6 +71,18 @@ function requireNotLast(rows: ReadableRows, id: bigint): void {
 export function removeMember(rows: WritableRows, id: bigint, version: number): void {
   if (version >= LAST_MEMBER_VERSION) requireNotLast(rows, id);
   rows.delete(rowKeys.member(memberOf(rows, id).ID));
+}
+
+/** Clients are told that this member leads, as long as it answers. It has no other work than the rest. */
+export function nameLeader(rows: WritableRows, id: bigint): void {
+  const member = membersOf(rows).find(({ ID }) => ID === id);
+  if (member === undefined || member.isLearner) throw new Refusal('bad leader transferee');
+  rows.set(rowKeys.leader, Member.encode(Member.fromPartial({ ID: id })).finish());
+}
+
+export function namedLeader(rows: ReadableRows): bigint | undefined {
+  const row = rows.get(rowKeys.leader);
+  return row && Member.decode(row).ID;
 }
 
 function memberOf(rows: ReadableRows, id: bigint): Member {

@@ -35,6 +35,8 @@ export const KIND = {
   mark: 13,
   deleted: 14,
   install: 64,
+  /** The member that `MoveLeader` has named (since version 9). */
+  leader: 65,
 } as const;
 
 /** Bytes of a client's key: the longest row that has one has nine more. */
@@ -95,6 +97,7 @@ export const rowKeys = {
   rights: Uint8Array.of(KIND.rights),
   usage: Uint8Array.of(KIND.usage),
   install: Uint8Array.of(KIND.install),
+  leader: Uint8Array.of(KIND.leader),
   event: (place: Place): Uint8Array => placed(KIND.event, place),
   mark: (place: Place): Uint8Array => placed(KIND.mark, place),
   key: (key: Uint8Array): Uint8Array => prefixed(KIND.key, NOTHING, key),

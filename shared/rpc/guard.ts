@@ -11,8 +11,10 @@ import { Pieces } from '../wire/calls.ts';
 import type { BidiHandler, Call, ServerStreamHandler, Stream, UnaryHandler } from '../wire/calls.ts';
 import { ANONYMOUS } from '../wire/codec/header.ts';
 import type { Caller } from '../wire/codec/header.ts';
-import { CLUSTER_HEADER } from '../wire/status.ts';
+import { CLUSTER_HEADER, codeNumber } from '../wire/status.ts';
 import type { Status } from '../wire/status.ts';
+import { MethodCounts } from './call-counts.ts';
+import type { CallCounts } from './call-counts.ts';
 import type { Method } from './methods.ts';
 import type { CallListener, Route, ServedCall } from './server/call.ts';
 import type { CallStatus, Fields } from './server/response-headers.ts';
@@ -47,9 +49,11 @@ export interface GuardOptions {
   readonly onHandled?: (call: CallHead, caller: Caller | undefined, error: unknown) => void;
   /** A unary call was answered, with this status code. */
   readonly onAnswered?: (method: string, code: number, ms: number) => void;
+  /** Gets the counts of each method. */
+  readonly callCounts?: CallCounts;
 }
 
-type AnyMethod = Method<unknown, unknown>;
+type AnyMethod = Method<unknown, unknown> & { readonly counts: MethodCounts };
 
 /** Whose work a call is: that of a certificate, or of a connection where there is none. */
 export function sourceOf({ identity, peer }: Pick<CallHead, 'identity' | 'peer'>, caller: Caller | undefined): string {
@@ -84,11 +88,17 @@ export class Guard {
 
   /** `handler` is of the kind that the method needs: `service` has had the compiler check that. */
   route<Req, Res>(typed: Method<Req, Res>, handler: unknown): Route {
-    const method = typed as AnyMethod;
+    const counts = this.#options.callCounts?.get(typed.path) ?? new MethodCounts(typed);
+    const method = { ...(typed as Method<unknown, unknown>), counts };
+    this.#options.callCounts?.set(typed.path, counts);
     if (method.requestStream)
       return { kind: 'stream', open: (served) => this.#bidi(method, handler as BidiHandler<unknown, unknown>, served) };
     return {
       kind: 'single',
+      onRefused: (code) => {
+        counts.started++;
+        counts.ended(code);
+      },
       handle: method.responseStream
         ? this.#serverStream.bind(this, method, handler as ServerStreamHandler<unknown, unknown>)
         : this.#unary.bind(this, method, handler as UnaryHandler<unknown, unknown>),
@@ -109,7 +119,7 @@ export class Guard {
 
   #unary(method: AnyMethod, handler: UnaryHandler<unknown, unknown>, bytes: Buffer, served: ServedCall): void {
     const call = new GuardedCall(served, method.path);
-    if (!this.#admit(call)) return;
+    if (!this.#admit(call, method)) return;
     const began = performance.now();
     if (served.deadline === Infinity) served.deadline = began + this.#options.deadlineMs;
     // Only on request: an answer without headers of its own is cheaper to send.
@@ -122,13 +132,17 @@ export class Guard {
       this.#calls.delete(number);
       this.#options.onHandled?.(call, call.caller, error);
       const status = error === undefined ? undefined : this.#statusOf(error, method.path);
-      this.#options.onAnswered?.(method.path, status?.code ?? 0, performance.now() - began);
+      const ms = performance.now() - began;
+      method.counts.ended(status?.code ?? 0, ms);
+      this.#options.onAnswered?.(method.path, status?.code ?? 0, ms);
       if (status !== undefined) served.fail(status);
     };
     const answer = (value: unknown): void => {
-      if (value instanceof Pieces) return void sendPieces(value, call).then(finish, finish);
+      if (value instanceof Pieces) return void sendPieces(value, call, method.counts).then(finish, finish);
       try {
-        served.respond(method.responseSerialize(value));
+        const message = method.responseSerialize(value);
+        method.counts.sentBytes += message.length;
+        served.respond(message);
       } catch (error) {
         return finish(error);
       }
@@ -170,12 +184,13 @@ export class Guard {
   /** Undefined if the stream was refused. */
   #open(method: AnyMethod, served: ServedCall): GuardedStream | undefined {
     const stream = new GuardedStream(served, method, (error) => this.#statusOf(error, method.path));
-    if (!this.#admit(stream)) return undefined;
+    if (!this.#admit(stream, method)) return undefined;
     this.#streams.add(stream);
     const aging = this.#age(stream);
     stream.onCancelled(() => {
       clearTimeout(aging);
       this.#streams.delete(stream);
+      method.counts.ended(stream.code);
     });
     // At once, so that the client knows that it is connected before there is anything to say.
     served.start(this.#headers);
@@ -194,13 +209,16 @@ export class Guard {
   }
 
   /** False if the call was refused. */
-  #admit(call: GuardedCall): boolean {
+  #admit(call: GuardedCall, { counts }: AnyMethod): boolean {
+    counts.started++;
     try {
       if (this.#isDraining) throw new SynodError('UNAVAILABLE', 'this server is stopping');
       call.caller = this.#options.admit?.(call);
       return true;
     } catch (error) {
-      call.served.fail(this.#statusOf(error, call.path));
+      const status = this.#statusOf(error, call.path);
+      counts.ended(status.code);
+      call.served.fail(status);
       return false;
     }
   }
@@ -295,13 +313,15 @@ class GuardedCall implements Call, CallHead {
 class GuardedStream extends GuardedCall implements Stream<unknown> {
   unsentBytes = 0;
   onDrain: (() => void) | undefined;
-  readonly #encode: (message: unknown) => Buffer;
+  /** Of its status, unless the handler ends it first. */
+  code = codeNumber('CANCELLED');
+  readonly #method: AnyMethod;
   readonly #statusOf: (error: unknown) => CallStatus;
   #isFull = false;
 
   constructor(served: ServedCall, method: AnyMethod, statusOf: (error: unknown) => CallStatus) {
     super(served, method.path);
-    this.#encode = method.responseSerialize;
+    this.#method = method;
     this.#statusOf = statusOf;
     served.onEnded = () => this.cancel();
     served.onCancelled = () => {
@@ -312,8 +332,9 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
 
   send(message: unknown): boolean {
     if (this.isCancelled) return false;
-    const bytes = this.#encode(message);
+    const bytes = this.#method.responseSerialize(message);
     const { length } = bytes;
+    this.#method.counts.sentBytes += length;
     this.unsentBytes += length;
     this.served.write(bytes, () => this.#onSent(length));
     return this.#hasRoom();
@@ -340,13 +361,16 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
   }
 
   end(): void {
+    this.code = 0;
     this.served.end();
   }
 
   readonly fail = (error: unknown): void => {
     // The work of each message may fail. What nobody foresaw still goes to the log.
     if (this.isCancelled && error instanceof SynodError) return;
-    this.served.fail(this.#statusOf(error));
+    const status = this.#statusOf(error);
+    this.code = status.code;
+    this.served.fail(status);
     this.cancel();
   };
 
@@ -371,7 +395,7 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
 }
 
 /** The next piece is produced when the one before has left. */
-async function sendPieces({ length, pieces }: Pieces, call: GuardedCall): Promise<void> {
+async function sendPieces({ length, pieces }: Pieces, call: GuardedCall, counts: MethodCounts): Promise<void> {
   const { served } = call;
   let goOn = (): void => undefined;
   call.onCancelled(() => goOn());
@@ -380,6 +404,7 @@ async function sendPieces({ length, pieces }: Pieces, call: GuardedCall): Promis
     left -= piece.length;
     if (left < 0 || call.isCancelled) break;
     if (piece.length === 0) continue;
+    counts.sentBytes += piece.length;
     await new Promise<void>((resolve) => served.writePiece(piece, length, (goOn = resolve)));
   }
   if (left !== 0 && !call.isCancelled) throw new Error(`the pieces of an answer do not add up to its ${length} bytes`);
@@ -389,6 +414,7 @@ async function sendPieces({ length, pieces }: Pieces, call: GuardedCall): Promis
 
 /** A request that cannot be decoded comes as the error that says why (`served` in wire/raw.ts). */
 function decoded(method: AnyMethod, bytes: Buffer, served: ServedCall): unknown {
+  method.counts.receivedBytes += bytes.length;
   const request = method.requestDeserialize(bytes);
   if (request instanceof SynodError) throw request;
   served.permit?.grow(decodedBytesOf(request));

@@ -46,6 +46,8 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
    * spread. Default one hour; Infinity: never. Only where `facing` is `clients`: the streams between roles last.
    */
   readonly connectionAgeMsMax?: number;
+  /** Default: what members send each other. */
+  readonly messageBytesMax?: number;
   /** A file with a FileDescriptorSet; given, the server answers gRPC reflection from it. */
   readonly reflectionFile?: string;
   /** What the calls of each method pass through. Default: nothing. */
@@ -158,6 +160,7 @@ function serverOf(options: ServeOptions, ageMsMax: number, parts: GrpcServerOpti
     limits: {
       connectionsMax: connectionsMaxOf(limits['connections.max']),
       callsPerConnectionMax: limits['connection.calls.max'] ?? SERVER_LIMITS.callsPerConnectionMax,
+      messageBytesMax: options.messageBytesMax ?? SERVER_LIMITS.messageBytesMax,
       ageMsMax,
       idleMsMax: options.facing === 'clients' ? IDLE_MS_MAX : Infinity,
     },

@@ -2,14 +2,19 @@
  * Goal: whoever knows etcdctl knows Synod. Method: the same commands, as people type them, go to a real etcd and to a real cluster of Synod; what
  * they print must be the same, but for ids.
  */
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { built, eventually, Harness, scratch } from '../support/cluster.ts';
 import { describeWith } from '../support/examples.ts';
 import { freePorts } from '../support/ports.ts';
 import { buildEtcd, Etcd, etcdTools } from '../support/etcd.ts';
 import type { Programs } from '../support/etcd.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
+import { errorOf } from '../../shared/wire/status.ts';
+import { LocalStore } from './local-store.ts';
 
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);
@@ -125,6 +130,58 @@ describeWith(etcdTools(), 'etcdctl', () => {
     const synod = harness.cluster.members.find(({ role }) => role === 'learner')?.etcd ?? '';
     const answers = (address: string): string[] => COMMANDS.map((command) => `${command}\n${run(address, command)}`);
     expect(answers(synod)).toEqual(answers(etcd.address));
+  });
+
+  test('moves the leader, and every member shows that', async () => {
+    const both = [1, 2].map((id) => harness.member('learner', id).etcd ?? '').join();
+    await eventually('both are members', () => /learner-\d[^]*learner-\d/.test(printed(both, 'member list')));
+    const status = (field: string): string[] =>
+      [...printed(both, 'endpoint status -w fields').matchAll(new RegExp(`"${field}" : (\\d+)`, 'g'))].map(([, id]) =>
+        BigInt(id!).toString(16),
+      );
+    for (const id of status('MemberID').reverse()) {
+      expect(printed(both, `move-leader ${id}`)).toContain('Leadership transferred');
+      expect(status('Leader')).toEqual([id, id]);
+    }
+    expect(printed(both, 'move-leader 1234')).toContain('bad leader transferee');
+  });
+
+  test('writes at the other endpoint while a learner is catching up', async () => {
+    const current = await LocalStore.start();
+    const behind = await LocalStore.start({}, current.log);
+    try {
+      jest.spyOn(behind.node, 'isCurrent', 'get').mockReturnValue(false);
+      const waits = jest.spyOn(behind.node, 'ready').mockReturnValue(new Promise(() => undefined));
+      const asked = jest.spyOn(behind.served.ports, 'isBehindOthers').mockReturnValue(true);
+      const args = ['--endpoints', `${behind.address},${current.address}`, '--command-timeout=60s', 'put', 'k', 'v'];
+      let puts = 0;
+      for (; asked.mock.calls.length === 0; puts++) await promisify(execFile)(programs.etcdctl, args);
+      expect([waits.mock.calls.length > 0, current.node.head.revision]).toEqual([true, 1 + puts]);
+    } finally {
+      await Promise.all([behind.stop(), current.stop()]);
+    }
+  });
+
+  test("a real etcd bears the rare pings of Synod's programs during a long call, and not the frequent ones", async () => {
+    const [, lease = ''] = /lease (\w+)/.exec(printed(etcd.address, 'lease grant 8')) ?? [];
+    printed(etcd.address, `put held/1 x --lease=${lease}`);
+    const lock = (pings: 'rare' | 'frequent'): Promise<unknown> => {
+      const connection = connect(etcd.address, {
+        fromStatus: (status) => errorOf(status).error,
+        pings,
+        silenceMsMax: 60_000,
+      });
+      return connection
+        .unary(LockService.lock, { name: Buffer.from('held'), lease: 0n }, { timeoutMs: 120_000 })
+        .finally(() => connection.close());
+    };
+    const rare = lock('rare');
+    await eventually(
+      'it waits',
+      () => printed(etcd.address, 'get held/ --prefix --keys-only').split('held/').length > 2,
+    );
+    await expect(lock('frequent')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+    await expect(rare).resolves.toHaveProperty('key');
   });
 
   test('replaces a member as in etcd: remove, add, start, promote, update', async () => {

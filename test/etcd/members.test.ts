@@ -110,10 +110,20 @@ test('a learner prefers the member with its very URL, and takes none of another 
   const ids = [await add('http://c:1'), await add('http://c:2'), await add('http://c:3')];
   for (const id of [3, 1]) await learner(id).publish(`http://c:${id}`);
   await learner(4).publish('http://d:2');
-  expect([1, 3, 4].map((id) => String(learner(1).firstAmong([id])))).toEqual([ids[0], ids[2], '4']);
+  expect([1, 3, 4].map((id) => String(learner(1).leaderAmong([id])))).toEqual([ids[0], ids[2], '4']);
   // Learner 2 is not in the list, so it is not named as the leader.
-  expect(String(learner(1).firstAmong([4, 2, 3]))).toBe(ids[2]);
+  expect(String(learner(1).leaderAmong([4, 2, 3]))).toBe(ids[2]);
   expect(names()).toEqual(['', 'learner-1', 'learner-3', 'learner-4']);
+});
+
+test('the member that was named as the leader is that while it answers, and one with the mark of a learner cannot be', async () => {
+  const marked = await add('http://c:2380', true);
+  for (const id of [1, 2]) await learner(id).publish(`http://a:${id}`);
+  const name = (value: bigint) => store.node.submit({ request: { $case: 'moveLeader', value } });
+  await name(2n);
+  expect([[1, 2], [1]].map((answering) => learner(1).leaderAmong(answering))).toEqual([2n, 1n]);
+  for (const id of [BigInt(marked), 77n])
+    await expect(name(id)).rejects.toMatchObject({ text: 'bad leader transferee' });
 });
 
 test('peer URLs that an operator gave stay when the learner moves; others follow it', async () => {
@@ -138,7 +148,7 @@ test('a learner that is removed stays away until it is added or starts again, an
     refusal(9, 're-configuration failed due to not enough started members'),
   );
   await second.publish('http://b:1');
-  expect(String(second.firstAmong([2]))).toBe(ID);
+  expect(String(second.leaderAmong([2]))).toBe(ID);
   await member('remove', { ID });
   await learner(2).publish('http://b:1');
   expect(names()).toEqual(['learner-1', 'learner-2']);

@@ -38,15 +38,20 @@ export class LocalStore {
   static async start(
     settings: Partial<StoreSettings> = {},
     log = new StoreLog(realClock),
-    deafness?: () => string | undefined,
-    door: Pick<ServeOptions, 'admit'> = {},
+    deafness: () => string | undefined = () => undefined,
+    door: Pick<ServeOptions, 'admit' | 'connectionAgeMsMax'> = {},
   ): Promise<LocalStore> {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
     node.start();
     const identity = { member: numberOf('member'), cluster: numberOf(`cluster ${++LocalStore.#started}`) };
-    const served = servedStore(node, settings, identity);
-    const status = { storeBytes: () => 0, applied: () => learner.end, leader: () => served.identity.member, deafness };
+    const served = servedStore(node, settings, identity, { deafness });
+    const status = {
+      storeBytes: () => 0,
+      applied: () => learner.end,
+      leader: () => served.identity.member,
+      answering: () => [],
+    };
     const server = await serve({
       ...storeServing(served, status),
       http: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined, scheduler),

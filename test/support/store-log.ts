@@ -14,7 +14,7 @@ import { SNAPSHOTS_MAX } from '../../services/learner/etcd/reads.ts';
 import { Secrets } from '../../services/learner/etcd/secrets.ts';
 import { Semaphore } from '../../services/learner/etcd/semaphore.ts';
 import { ServedStore } from '../../services/learner/etcd/served-store.ts';
-import type { Identity, StoreSettings } from '../../services/learner/etcd/served-store.ts';
+import type { Identity, ServedPorts, StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import { Budget } from '../../shared/base/budget.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
@@ -34,6 +34,7 @@ export function servedStore(
   node: StoreNode,
   settings: Partial<StoreSettings> = {},
   identity: Identity = { member: 1n, cluster: 1n },
+  ports: Partial<ServedPorts> = {},
 ): ServedStore {
   return new ServedStore(
     node,
@@ -43,6 +44,9 @@ export function servedStore(
       secrets: new Secrets(nodeCryptography),
       watchMemory: new Budget('watches', 2 ** 28, silentLog, node.ports.clock),
       unixMs: Date.now,
+      deafness: () => undefined,
+      isBehindOthers: () => false,
+      ...ports,
     },
   );
 }

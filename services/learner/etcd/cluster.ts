@@ -1,5 +1,4 @@
 /** etcd's Cluster service. The members of a store are the learners that serve it. */
-import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -8,7 +7,8 @@ import { membersOf } from '../../../shared/kv/members.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { afterChange } from './errors.ts';
+import { afterChange, noLeader } from './errors.ts';
+import { wantsLeader } from './leader-check.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import type { Change, ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -22,11 +22,7 @@ const PEER_URL = /^(?:http|unix)s?:\/\/[^\s/?#]+:\d+$/;
 /** Makes the answer of `MemberList` from the members in the store. */
 export type Listing = (members: Member[]) => Member[];
 
-export function clusterService(
-  store: ServedStore,
-  listing: Listing = (members) => members,
-  deafness?: () => string | undefined,
-): ServedService {
+export function clusterService(store: ServedStore, listing: Listing = (members) => members): ServedService {
   // As in etcd, these answers name no revision.
   const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
   const change = async (call: Call, request: Change): Promise<MemberListResponse> => {
@@ -40,8 +36,9 @@ export function clusterService(
   };
   return service(served(ClusterService), {
     memberList: async ({ linearizable }, call) => {
-      const why = call.metadata('hasleader') === 'true' ? deafness?.() : undefined;
-      if (why !== undefined) throw new SynodError('UNAVAILABLE', why);
+      // Synod's client chooses its learner by this call, so a doubt is enough.
+      const why = wantsLeader(call) ? store.ports.deafness() : undefined;
+      if (why !== undefined) throw noLeader(why);
       return store.look(call, linearizable ? 'linearizable' : 'serializable', (rows, _head, permits) => {
         requireUserOrOperator(permits, call);
         return { header: store.header(0n), members: listing(membersOf(rows)) };

@@ -9,6 +9,20 @@ const CAUSE_TRAILER = 'synod-cause';
 /** Clients try again elsewhere after this one, but do not repeat what may have changed something. */
 const LATE = { code: codeNumber('UNAVAILABLE'), details: 'etcdserver: request timed out' };
 
+/** This learner has done nothing for the call, and another one may. `said`: the words that clients of etcd act on. */
+export class Unserved extends SynodError {
+  readonly said: string;
+
+  constructor(said: string, why: string) {
+    super('UNAVAILABLE', why);
+    this.said = said;
+  }
+}
+
+export function noLeader(why: string): Unserved {
+  return new Unserved('etcdserver: no leader', why);
+}
+
 export function storeStatusOf(error: SynodError): Status {
   const status = statusOf(error);
   const known = knownAs(error);
@@ -21,6 +35,7 @@ export function storeStatusOf(error: SynodError): Status {
 /** Undefined for an error that says itself what etcd would, or that no client of etcd can get. */
 function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefined {
   if (error instanceof Refusal) return undefined;
+  if (error instanceof Unserved) return { code: LATE.code, details: error.said };
   switch (error.code) {
     case 'UNAVAILABLE':
     case 'DEADLINE_EXCEEDED':

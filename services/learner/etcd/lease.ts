@@ -56,7 +56,7 @@ function keepAlive(store: ServedStore, stream: Stream<LeaseKeepAliveResponse>): 
   const renewing: Renewing = store.ports.renewing ?? ((renew) => renew());
   const renew = async ({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> => {
     // A learner that has just started may be behind what it showed before.
-    await store.node.ready();
+    await store.catchUp(stream, 'serializable');
     // As of before the renewal: a lease that ended at revision 3 was not alive at 4.
     const header = store.header();
     const { response } = await renewing(() => store.change(stream, { $case: 'leaseKeepAlive', value: { ID } }));

@@ -136,7 +136,8 @@ function outliving(call: Call): Call {
   return {
     ...{ caller, hasCertificate, peer, source, timeoutMs: Infinity, isCancelled: false },
     ...{ onCancelled: never, offCancelled: never, onStopping: never },
-    metadata: (name) => call.metadata(name),
+    // A leader may be back in time.
+    metadata: (name) => (name === 'hasleader' ? undefined : call.metadata(name)),
   };
 }
 

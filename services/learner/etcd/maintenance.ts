@@ -4,7 +4,7 @@ import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { hashAt } from '../../../shared/kv/hash.ts';
 import { alarmsOf } from '../../../shared/kv/machine.ts';
-import { membersOf } from '../../../shared/kv/members.ts';
+import { membersOf, MOVE_LEADER_VERSION } from '../../../shared/kv/members.ts';
 import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
@@ -24,8 +24,8 @@ export interface StoreStatus {
   readonly applied: () => number;
   /** The member that clients take for the leader while the cluster decides. */
   readonly leader: () => bigint;
-  /** Why this learner hears no quorum of acceptors, if so. */
-  readonly deafness?: (() => string | undefined) | undefined;
+  /** The members that are this learner, or another one that answers. */
+  readonly answering: () => readonly bigint[];
 }
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {
@@ -86,8 +86,14 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     },
     hashKv: ({ revision }, call) => hashKV(revision, call),
     snapshot: (_request, stream) => sendSnapshot(store, stream),
-    moveLeader: () => {
-      throw unsupported('every learner takes writes. To move the proposer that leads the log: synodctl leader move');
+    // Every learner takes writes, so this moves only the name. Tools that replace members wait for that.
+    moveLeader: async ({ targetID }, call) => {
+      await store.look(call, 'linearizable', (_rows, _head, access) => access.manage());
+      if (status.leader() !== store.identity.member) throw new Refusal('not leader');
+      if (!status.answering().includes(targetID)) throw new Refusal('bad leader transferee');
+      if (store.node.ports.version() < MOVE_LEADER_VERSION) throw unsupported('upgrade all learners first');
+      await store.change(call, { $case: 'moveLeader', value: targetID });
+      return { header: undefined };
     },
     downgrade: () => {
       throw unsupported('there is no older storage format');

@@ -55,6 +55,8 @@ export class StoreNode {
   readonly ports: StoreNodePorts;
   readonly reads: Reads;
   readonly watches: Watches;
+  /** Commands of this learner that have no answer yet or have failed, and how often the log has got another leader. */
+  readonly counts = { pending: 0, failed: 0, leaderChanges: 0 };
   readonly #time = new Timekeeper();
   readonly #batcher: Batcher;
   readonly #housekeeper: Housekeeper;
@@ -62,8 +64,9 @@ export class StoreNode {
   /** When the next lease may end, on the clock of the store. */
   #due: number | undefined;
   #round = { slots: -1, readAt: -Infinity, round: 0 };
+  /** The proposer by whose ballot the last slots were learned. */
+  #proposer: number | undefined;
   #disk = { at: -Infinity, state: 'enough' as DiskState };
-  /** Everything is applied here that was acknowledged before this start. */
   #isCurrent = false;
   /** Changes with the users, roles and permissions. */
   #rights = '';
@@ -87,7 +90,17 @@ export class StoreNode {
       markAbove,
       time: this.#time,
       round: () => this.#latestRound(),
-      execute: async (command) => (await replicated.execute(command, deadline)).result,
+      execute: async (command) => {
+        this.counts.pending++;
+        try {
+          return (await replicated.execute(command, deadline)).result;
+        } catch (error) {
+          this.counts.failed++;
+          throw error;
+        } finally {
+          this.counts.pending--;
+        }
+      },
     });
     this.#housekeeper = new Housekeeper({
       clock,
@@ -121,6 +134,15 @@ export class StoreNode {
   /** The same, undefined while nothing has been read here. */
   get known(): Head | undefined {
     return this.#head;
+  }
+
+  /** Everything is applied here that was acknowledged before this start. */
+  get isCurrent(): boolean {
+    return this.#isCurrent;
+  }
+
+  get isStopped(): boolean {
+    return this.ports.learner.stopped.of(this.log) !== undefined;
   }
 
   /** The space on the disk of this learner. The system is asked now and then, and only while somebody writes. */
@@ -241,6 +263,13 @@ export class StoreNode {
       if (!(error instanceof SynodError)) throw error;
     }
     this.watches.advance();
+  }
+
+  /** Slots of the log were learned by a ballot of this proposer. */
+  learnedFrom(proposer: number): void {
+    // What a start learns first is history.
+    if (this.#isCurrent && proposer !== (this.#proposer ?? proposer)) this.counts.leaderChanges++;
+    this.#proposer = proposer;
   }
 
   /** The greatest round of the ballots by which the log was learned. */

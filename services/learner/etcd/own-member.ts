@@ -1,6 +1,6 @@
 /** This learner among the members of a store. Clients find the other members by that list. */
 import type { Log } from '../../../shared/base/log.ts';
-import { isStarted, membersOf } from '../../../shared/kv/members.ts';
+import { isStarted, membersOf, namedLeader } from '../../../shared/kv/members.ts';
 import type { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Change, ServedStore } from './served-store.ts';
 
@@ -20,14 +20,17 @@ export class OwnMember {
     this.#log = log;
   }
 
-  /**
-   * The id of the first of these learners that is in the list, or else of the first. A member that was taken over keeps
-   * the id that its operator was told.
-   */
-  firstAmong(learners: readonly number[]): bigint {
+  /** The ids of those of these learners that are in the list. One that was taken over keeps the id that its operator was told. */
+  idsOf(learners: readonly number[]): bigint[] {
     const members = this.#store.node.view(membersOf);
-    const [first] = learners.toSorted((a, b) => a - b).flatMap((learner) => this.#find(members, learner) ?? []);
-    return first?.ID ?? this.#usualId(Math.min(...learners));
+    return learners.toSorted((a, b) => a - b).flatMap((learner) => this.#find(members, learner)?.ID ?? []);
+  }
+
+  /** Which of these learners clients take for the leader: the one that `MoveLeader` has named, or else the first. */
+  leaderAmong(learners: readonly number[]): bigint {
+    const ids = this.idsOf(learners);
+    const named = this.#store.node.view(namedLeader);
+    return ids.find((id) => id === named) ?? ids[0] ?? this.#usualId(Math.min(...learners));
   }
 
   /**

@@ -12,6 +12,7 @@ import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { CatchingUp } from './catching-up.ts';
 import { LeaderCheck } from './leader-check.ts';
 import type { StoreNode } from './node.ts';
 import { growthBy, Quota } from './quota.ts';
@@ -34,6 +35,10 @@ export interface StoreSettings extends QuotaSettings {
 
 /** What all stores of a learner share. */
 export interface ServedPorts {
+  /** Why this learner hears no quorum of acceptors, if so. */
+  readonly deafness: () => string | undefined;
+  /** Whether slots of this log are missing here while another learner may have them. */
+  readonly isBehindOthers: (log: string) => boolean;
   readonly secrets: Secrets;
   /** For the watches themselves, which outlive the requests that created them. */
   readonly watchMemory: Budget;
@@ -83,7 +88,7 @@ const CHECKED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
 ]);
 
 /** The kinds of changes of members, users and roles. */
-const MANAGING = /^(?:member|auth|user|role)/;
+const MANAGING = /^(?:member|moveLeader|auth|user|role)/;
 
 export class ServedStore {
   readonly node: StoreNode;
@@ -93,6 +98,7 @@ export class ServedStore {
   identity: Identity;
   settings: StoreSettings;
   readonly #quota = new Quota(this);
+  readonly #catchingUp: CatchingUp;
   /** Calls for whose tokens this learner has caught up. */
   readonly #caughtUp = new WeakSet<Call>();
 
@@ -101,7 +107,8 @@ export class ServedStore {
     this.identity = identity;
     this.settings = settings;
     this.ports = ports;
-    this.leader = new LeaderCheck(node);
+    this.leader = new LeaderCheck(node, () => ports.deafness());
+    this.#catchingUp = new CatchingUp(node, () => ports.isBehindOthers(node.log));
   }
 
   /** `revision`: as of which the answer is. Default: the present one. */
@@ -164,13 +171,12 @@ export class ServedStore {
    * the caller's login.
    */
   async catchUp(call: Call, consistency: Consistency): Promise<void> {
+    this.leader.require(call);
+    if (!this.node.isCurrent) await this.#catchingUp.ready(call.timeoutMs);
     if (consistency === 'linearizable') await this.node.barrier(call.timeoutMs);
-    else {
-      await this.node.ready(call.timeoutMs);
-      if (this.#isBehindToken(call)) {
-        await this.node.barrier(call.timeoutMs);
-        this.#caughtUp.add(call);
-      }
+    else if (this.#isBehindToken(call)) {
+      await this.node.barrier(call.timeoutMs);
+      this.#caughtUp.add(call);
     }
     this.node.requireUnstopped();
   }

@@ -426,6 +426,7 @@ class LearnerProcess implements RunningLearner {
         lateBecause: () => this.#readiness.deafness() ?? this.#data.lateBecause,
         note: (note) => {
           this.#counts.note(note);
+          this.#stores.note(note);
         },
         onTransaction: (slots, ms) => {
           this.#counts.transaction(slots, ms);

@@ -103,7 +103,13 @@ export class SimStore {
       node,
       { member: BigInt(id), cluster: 1n },
       { quotaBytes: Infinity, ttlMin: 1, progressMs: PROGRESS_MS },
-      { secrets: new Secrets(nodeCryptography), watchMemory: memory.state, unixMs: () => 0 },
+      {
+        secrets: new Secrets(nodeCryptography),
+        watchMemory: memory.state,
+        unixMs: () => 0,
+        deafness: () => undefined,
+        isBehindOthers: () => false,
+      },
     );
     const [submit, accessOf] = [node.submit.bind(node), store.accessOf.bind(store)];
     // Without users nobody looks at their revision, so it can say whose request this is.

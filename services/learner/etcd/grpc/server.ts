@@ -9,6 +9,7 @@ import type { Seen } from '../compactor.ts';
 import { StoreNode } from '../node.ts';
 import { hostPortText, urlAbove } from '../../../../shared/process/config/values.ts';
 import type { ListenUrl } from '../../../../shared/process/config/values.ts';
+import type { CallCounts } from '../../../../shared/rpc/call-counts.ts';
 import { isLoopback } from '../../../../shared/rpc/loopback.ts';
 import type { RunningServer, ServeOptions } from '../../../../shared/rpc/serve.ts';
 import type { Host } from '../../../../shared/host/host.ts';
@@ -18,12 +19,14 @@ import { STORE_RIGHTS } from '../../../../shared/wire/store-rights.ts';
 import type { LearnerConfig } from '../../config.ts';
 import { gateway } from './gateway.ts';
 import { listedStores, unlessDeleted } from '../store-list.ts';
+import type { StoreStatus } from '../maintenance.ts';
 import { OwnMember } from '../own-member.ts';
 import { pagesOf } from './pages.ts';
 import { numberOf } from './cryptography.ts';
 import type { Semaphore } from '../semaphore.ts';
 import { ServedStore } from '../served-store.ts';
 import type { Renewing, ServedPorts, StoreSettings } from '../served-store.ts';
+import { withEtcdSeries } from './series.ts';
 import { storeServing } from './services.ts';
 
 export interface StorePorts {
@@ -36,7 +39,7 @@ export interface StorePorts {
   /** Other learners that answer. */
   readonly others: () => readonly number[];
   /** Why this learner hears no quorum of acceptors, if so. */
-  readonly deafness?: () => string | undefined;
+  readonly deafness: () => string | undefined;
   /** Leases age only by `StoreNode.advance`. Default: they age in real time. */
   readonly virtualTime?: VirtualTime | undefined;
 }
@@ -62,6 +65,7 @@ export class StoreServer {
   readonly #ports: SharedPorts;
   readonly #store: ServedStore;
   readonly #own: OwnMember;
+  readonly #callCounts: CallCounts = new Map();
   #entry: StoreEntry;
   /** One for each address. */
   #servers: readonly RunningServer[] = [];
@@ -141,17 +145,10 @@ export class StoreServer {
 
   /** Call it once the store `hasBegun`. Throws SynodError when it cannot listen. */
   async serve(listen: readonly ListenUrl[]): Promise<void> {
-    const { host, node, storeBytes, others } = this.#ports;
+    const { host } = this.#ports;
     const store = this.#store;
-    const { log } = store.node;
     if (this.#isStopped) throw new SynodError('CANCELLED', 'the learner is stopping');
-    const status = {
-      storeBytes,
-      deafness: this.#ports.deafness,
-      applied: () => node.store.progress(log)?.next ?? 0,
-      leader: () => this.#own.firstAmong([this.#config.id, ...others()]),
-    };
-    const serving = storeServing(store, status, (members) => this.#own.withSelf(members, this.url));
+    const serving = storeServing(store, this.#status, (members) => this.#own.withSelf(members, this.url));
     const servers = await this.#listen(listen, { ...serving, setting: '--etcd-listen' });
     this.#servers = servers;
     this.#url = this.urlAt(listen.map((at, index) => ({ ...at, port: servers[index]?.port ?? 0 })));
@@ -164,20 +161,31 @@ export class StoreServer {
     await this.#listen(listen, { services: [], setting: '--etcd-metrics-listen' });
   }
 
+  get #status(): StoreStatus {
+    const { node, storeBytes, others } = this.#ports;
+    return {
+      storeBytes,
+      applied: () => node.store.progress(this.node.log)?.next ?? 0,
+      leader: () => this.#own.leaderAmong([this.#config.id, ...others()]),
+      answering: () => this.#own.idsOf([this.#config.id, ...others()]),
+    };
+  }
+
   /** At all addresses, or at none. */
   async #listen(
     listen: readonly ListenUrl[],
     serving: Pick<ServeOptions, 'services' | 'setting'>,
   ): Promise<RunningServer[]> {
     const { host } = this.#ports;
-    const pages = pagesOf(this.#store, host.metrics);
+    const callCounts = this.#callCounts;
+    const pages = pagesOf(this.#store, withEtcdSeries(host.metrics, this.#store, this.#status, callCounts));
     const servers: RunningServer[] = [];
     try {
       for (const at of listen) {
         const door = host.storeDoors.at(at);
         const http: ServeOptions['http'] = (routes) =>
           gateway(routes, pages, (call) => door.admit(call, STORE_RIGHTS), host.scheduler);
-        servers.push(await host.serveClients(door, { ...serving, http, rights: STORE_RIGHTS }));
+        servers.push(await host.serveClients(door, { ...serving, http, callCounts, rights: STORE_RIGHTS }));
       }
       return servers;
     } catch (error) {

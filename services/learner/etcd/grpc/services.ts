@@ -14,20 +14,20 @@ import type { ServedStore } from '../served-store.ts';
 import { storeStatusOf } from '../errors.ts';
 import { watchService } from '../watch.ts';
 
-/** Locks are waited for as long as their callers wait, and watches go on. Milliseconds. */
-const DAYS_MS = 10 * 24 * 3_600_000;
+/** As in etcd, whose clients tell a message above this from a request that is too large. */
+const MESSAGE_BYTES_MAX = 2 * 1024 * 1024;
 
 export function storeServing(
   store: ServedStore,
   status: StoreStatus,
   listing?: Listing,
-): Pick<ServeOptions, 'services' | 'toStatus' | 'deadlineMs'> {
+): Pick<ServeOptions, 'services' | 'toStatus' | 'deadlineMs' | 'connectionAgeMsMax' | 'messageBytesMax'> {
   return {
     services: [
       kvService(store),
       watchService(store),
       leaseService(store),
-      clusterService(store, listing, status.deafness),
+      clusterService(store, listing),
       maintenanceService(store, status),
       authService(store),
       lockService(store),
@@ -35,6 +35,10 @@ export function storeServing(
       installService(store),
     ],
     toStatus: storeStatusOf,
-    deadlineMs: DAYS_MS,
+    // Locks are waited for as long as their callers wait.
+    deadlineMs: Infinity,
+    // Clients of etcd spread by themselves, and a quiet watch that ends may find its revision compacted.
+    connectionAgeMsMax: Infinity,
+    messageBytesMax: MESSAGE_BYTES_MAX,
   };
 }

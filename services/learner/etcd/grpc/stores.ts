@@ -8,6 +8,7 @@ import { RETENTION_LOG, STORES_LOG } from '../../../../shared/machine/machines.t
 import { retention } from '../../../../shared/machine/retention.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
+import type { Note } from '../../../../shared/paxos/notes.ts';
 import type { ListenUrl } from '../../../../shared/process/config/values.ts';
 import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
 import { membersOf } from '../../../../shared/kv/members.ts';
@@ -61,6 +62,7 @@ export class Stores {
       // All that the learner has left of it.
       watchMemory: state.share('watches', state.max),
       unixMs: Date.now,
+      isBehindOthers: (log) => this.#isBehindOthers(log),
       renewing: ports.virtualTime?.renewing,
     };
     this.#default = new StoreServer(config, this.#ports, DEFAULT_STORE);
@@ -138,6 +140,10 @@ export class Stores {
     await node.logs.of(STORES_LOG).barrier(host.timing.callMs);
   }
 
+  note(note: Note): void {
+    if (note.kind === 'learned') this.#servers.get(note.log)?.node.learnedFrom(note.ballot.proposer);
+  }
+
   /** Ages the leases of all stores by `ms` milliseconds of virtual time. */
   async advance(ms: number): Promise<void> {
     await Promise.all([...this.#servers.values()].map(({ node }) => node.advance(ms)));
@@ -189,6 +195,13 @@ export class Stores {
       this.#claims = undefined;
       this.#isUpdating = false;
     }
+  }
+
+  #isBehindOthers(log: string): boolean {
+    const { node, others } = this.#ports;
+    const [known] = node.machine.status([log]);
+    const isBehind = node.missing.has(log) || (known !== undefined && known.applied <= known.head);
+    return isBehind && others().length > 0 && !node.stopped.has(log) && !node.missing.isLost(log, others());
   }
 
   #add(entry: StoreEntry): StoreServer {

@@ -123,6 +123,9 @@ export interface Request {
     | //
     /** Needs version 9. */
     { $case: "install"; value: Install }
+    | //
+    /** The member that clients are to take for the leader. Needs version 9. */
+    { $case: "moveLeader"; value: bigint }
     | undefined;
 }
 
@@ -573,6 +576,12 @@ export const Request: MessageFns<Request> = {
       case "install":
         Install.encode(message.request.value, writer.uint32(322).fork()).join();
         break;
+      case "moveLeader":
+        if (BigInt.asUintN(64, message.request.value) !== message.request.value) {
+          throw new globalThis.Error("value provided for field message.request.value of type uint64 too large");
+        }
+        writer.uint32(400).uint64(message.request.value);
+        break;
     }
     return writer;
   },
@@ -861,6 +870,14 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "install", value: Install.decode(reader, reader.uint32()) };
             continue;
           }
+          case 50: {
+            if (tag !== 400) {
+              break;
+            }
+
+            message.request = { $case: "moveLeader", value: reader.uint64() as bigint };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -939,6 +956,8 @@ export const Request: MessageFns<Request> = {
         ? { $case: "memberPromote", value: MemberPromoteRequest.fromJSON(object.member_promote) }
         : isSet(object.install)
         ? { $case: "install", value: Install.fromJSON(object.install) }
+        : isSet(object.move_leader)
+        ? { $case: "moveLeader", value: BigInt(object.move_leader) }
         : undefined,
     };
   },
@@ -1012,6 +1031,8 @@ export const Request: MessageFns<Request> = {
       obj.member_promote = MemberPromoteRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "install") {
       obj.install = Install.toJSON(message.request.value);
+    } else if (message.request?.$case === "moveLeader") {
+      obj.move_leader = message.request.value.toString();
     }
     return obj;
   },
@@ -1213,6 +1234,12 @@ export const Request: MessageFns<Request> = {
       case "install": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "install", value: Install.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "moveLeader": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "moveLeader", value: BigInt(object.request.value) };
         }
         break;
       }

@@ -1,0 +1,39 @@
+/**
+ * After its start, a learner serves a store only once it has caught up. With an empty data directory that takes long,
+ * and a client that waited here would lose its leases while other learners are ready for it.
+ */
+import { everyMs } from '../../../shared/base/every.ts';
+import { Unserved } from './errors.ts';
+import type { StoreNode } from './node.ts';
+
+export class CatchingUp {
+  readonly #node: StoreNode;
+  readonly #isBehindOthers: () => boolean;
+  /** A call has waited in vain, so the next ones need not. */
+  #isSlow = false;
+
+  /** `isBehindOthers`: whether slots of the store are missing here while another learner may have them. */
+  constructor(node: StoreNode, isBehindOthers: () => boolean) {
+    this.#node = node;
+    this.#isBehindOthers = isBehindOthers;
+  }
+
+  /** As `StoreNode.ready`, but rejects early, and so that clients go on at another learner. */
+  ready(timeoutMs: number): Promise<void> {
+    const { clock, timing } = this.#node.ports;
+    if (this.#isSlow && this.#isBehindOthers()) return Promise.reject(behind());
+    return new Promise((resolve, reject) => {
+      const stop = everyMs(clock, timing.roundMs, () => {
+        if (!this.#isBehindOthers()) return;
+        this.#isSlow = true;
+        reject(behind());
+      });
+      this.#node.ready(timeoutMs).finally(stop).then(resolve, reject);
+    });
+  }
+}
+
+function behind(): Unserved {
+  // The only words after which etcd's Go client repeats even a write, at its next endpoint.
+  return new Unserved('there is no connection available', 'this learner is catching up since its start: use another');
+}

@@ -1,0 +1,28 @@
+/** Goal: a learner that is catching up sends the clients of a store on, if there is another learner. Method: fake acceptors hold slots back. */
+import { afterEach, expect, test } from '@jest/globals';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { noOp, TestCluster } from '../../support/learner.ts';
+import { until } from '../../support/until.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.end());
+
+test('calls wait while it is alone, are sent on while another one is there, and are served once it has caught up', async () => {
+  cluster = await TestCluster.start(2);
+  // Slot 0 is missing.
+  cluster.vote(storeLog(1), 1, [noOp()]);
+  const { stores, store } = await cluster.startLearner(1, { 'etcd.listen': { host: '127.0.0.1', port: 0 } });
+  const get = async (headers = {}): Promise<unknown> => {
+    const request = { method: 'POST', body: '{"key":"YQ=="}', headers: { connection: 'close', ...headers } };
+    return (await fetch(`${stores.url}/v3/kv/range`, request)).json();
+  };
+  const sentOn = { code: 14, message: 'there is no connection available' };
+  expect(await get({ 'grpc-timeout': '1S' })).not.toMatchObject(sentOn);
+
+  await cluster.startLearner(2);
+  expect(await get()).toMatchObject(sentOn);
+
+  cluster.vote(storeLog(1), 0, [noOp()]);
+  await until(() => store.progress(storeLog(1))?.next === 2);
+  expect(await get()).toHaveProperty('header.revision');
+});
