@@ -854,6 +854,7 @@ describe('HTTP/1 at the same port', () => {
 test('a renewal at a learner that has just started names no revision from before it caught up', async () => {
   await grant(1n);
   // Catching up applies what it had shown before, and not saved.
+  jest.spyOn(store.node, 'isCurrent', 'get').mockReturnValueOnce(false);
   jest.spyOn(store.node, 'ready').mockImplementationOnce(async () => {
     await put('shown before');
   });
