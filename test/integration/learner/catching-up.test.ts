@@ -11,7 +11,9 @@ test('calls wait while it is alone, are sent on while another one is there, and 
   cluster = await TestCluster.start(2);
   // Slot 0 is missing.
   cluster.vote(storeLog(1), 1, [noOp()]);
-  const { stores, store } = await cluster.startLearner(1, { 'etcd.listen': { host: '127.0.0.1', port: 0 } });
+  const { stores, store } = await cluster.startLearner(1, {
+    'etcd.listen': [{ scheme: undefined, host: '127.0.0.1', port: 0 }],
+  });
   const get = async (headers = {}): Promise<unknown> => {
     const request = { method: 'POST', body: '{"key":"YQ=="}', headers: { connection: 'close', ...headers } };
     return (await fetch(`${stores.url}/v3/kv/range`, request)).json();
