@@ -9,8 +9,8 @@ import { KVService, PutRequest, RangeRequest, WatchCreateRequest } from '../../s
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
 
 const YEAR_MS = 365 * 24 * 3_600_000;
 

@@ -14,7 +14,7 @@ import type { Programs } from '../support/etcd.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
 import { errorOf } from '../../shared/wire/status.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);

@@ -5,8 +5,8 @@ import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
 import { FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
 import { framed } from '../../../../shared/rpc/server/output.ts';
 import { CALL_BYTES } from '../../../../shared/rpc/server/requests.ts';
-import { FakeCaller, makeHub, turn } from './fake-caller.ts';
-import { call, field, frame } from './raw-client.ts';
+import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
+import { call, field, frame } from '../../../support/raw-client.ts';
 
 const SHARE = 128 * 1024;
 const LIMIT = 100_000;
