@@ -1,14 +1,14 @@
 /** Goal: a learner that is catching up sends the clients of a store on, if there is another learner. Method: fake acceptors hold slots back. */
 import { afterEach, expect, test } from '@jest/globals';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { noOp, TestCluster } from '../../support/learner.ts';
+import { noOp, LearnerCluster } from '../../support/learner.ts';
 import { until } from '../../support/until.ts';
 
-let cluster: TestCluster;
+let cluster: LearnerCluster;
 afterEach(() => cluster.end());
 
 test('calls wait while it is alone, are sent on while another one is there, and are served once it has caught up', async () => {
-  cluster = await TestCluster.start(2);
+  cluster = await LearnerCluster.start(2);
   // Slot 0 is missing.
   cluster.vote(storeLog(1), 1, [noOp()]);
   const { stores, store } = await cluster.startLearner(1, {

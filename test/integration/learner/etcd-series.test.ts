@@ -1,17 +1,17 @@
 /** Goal: the series that etcd's dashboards read say what has happened. Method: a cluster with real gRPC in one process. */
 import { afterEach, expect, test } from '@jest/globals';
-import { TestCluster } from '../../support/proposer.ts';
+import { InProcessCluster } from '../../support/proposer.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { until } from '../../support/until.ts';
 
-let cluster: TestCluster;
+let cluster: InProcessCluster;
 afterEach(() => cluster.end());
 
 const PUT = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"';
 const WATCH = 'grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"';
 
 test('they follow calls, streams, sizes, the leader and the quorum', async () => {
-  cluster = await TestCluster.startAll();
+  cluster = await InProcessCluster.startAll();
   await cluster.stopLearner();
   await cluster.startLearner({ 'etcd.listen': '127.0.0.1:0' });
   const url = cluster.learner.stores.url!;
