@@ -38,7 +38,7 @@ export interface ClusterOptions extends Partial<Shape> {
    * gRPC ports are base + 101, 201 and 301 upwards, HTTP ports 1000 above. Default 7000; `free` finds an unused base.
    */
   readonly portBase?: number | 'free';
-  /** Arguments added to those of a role. */
+  /** Arguments added to those of a role. A flag among them takes the place of the one that the role would get. */
   readonly roleArguments?: Partial<Readonly<Record<Role, readonly string[]>>>;
   /** Acceptors get no `--learners`, and so count every learner. For tests. Default false. */
   readonly believesLearners?: boolean;
@@ -344,9 +344,8 @@ class Supervisor implements Cluster {
   #argumentsOf(member: Member): string[] {
     const { roleArguments, env, faults = false, replaceAfter, believesLearners = false } = this.#options;
     const given = roleArguments?.[member.role] ?? [];
-    const hasHolders =
-      given.some((each) => each.startsWith('--trim-holders')) ||
-      { ...process.env, ...env }['SYNOD_TRIM_HOLDERS'] !== undefined;
+    const isGiven = (flag: string): boolean => given.some((each) => each.split('=')[0] === flag);
+    const hasHolders = { ...process.env, ...env }['SYNOD_TRIM_HOLDERS'] !== undefined;
     const settings = {
       ...this.#launcher.settingsOf(member),
       ...(member.role === 'acceptor' && { 'replace.after': replaceAfter }),
@@ -354,7 +353,7 @@ class Supervisor implements Cluster {
       ...(hasHolders && { 'trim.holders': undefined }),
     };
     const flags = Object.entries(settings).flatMap(([name, value]) =>
-      value === undefined ? [] : [flagOf(name), value],
+      value === undefined || isGiven(flagOf(name)) ? [] : [flagOf(name), value],
     );
     return [...flags, ...(faults ? ['--faults'] : []), ...given];
   }
