@@ -143,10 +143,13 @@ system_packages() {
     [ -d /usr/share/fonts/truetype/dejavu ] || missing+=(fonts-dejavu-core)
     [ -d /usr/share/fonts/truetype/wqy ] || missing+=(fonts-wqy-microhei)
   fi
-  [ ${#missing[@]} = 0 ] && return 0
+  [ ${#missing[@]} = 0 ] || apt_install "${missing[@]}"
+}
+
+apt_install() {
   local root=()
   [ "$(id -u)" = 0 ] || root=(sudo -n)
-  "${root[@]}" apt-get update -qq && DEBIAN_FRONTEND=noninteractive "${root[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}"
+  "${root[@]}" apt-get update -qq && DEBIAN_FRONTEND=noninteractive "${root[@]}" apt-get install -y -qq --no-install-recommends "$@"
 }
 
 # npm ci, and npm's own record of what it installed, by which `npm test` sees that nothing is missing.
@@ -181,10 +184,14 @@ on_node_24() {
 # The servers of Kubernetes, kubectl and etcd, from conda-forge. $temp/kubernetes/bin has the programs.
 fetch_control_plane() {
   command -v micromamba >/dev/null || {
-    echo 'micromamba is not on the PATH. Install it: it fetches the programs of test/deploy/nightly/control-plane.'
+    echo 'micromamba is not on the PATH. Install it: it fetches the programs of Kubernetes.'
     return 1
   }
   micromamba create -y -q -p "$temp/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
+}
+
+fetch_patroni() {
+  apt_install postgresql patroni python3-etcd
 }
 
 # One seed for every machine, so that a run can be repeated; a night may choose others.
@@ -192,4 +199,4 @@ CHAOS_SEED="${CHAOS_SEED:-8}"
 SIM_FROM="${SIM_FROM:-1}"
 
 export temp NODE_24
-export -f system_packages install_packages fetch_node_24 fetch_control_plane
+export -f system_packages apt_install install_packages fetch_node_24 fetch_control_plane fetch_patroni
