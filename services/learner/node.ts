@@ -34,6 +34,7 @@ import type { CopyLimits, Outcome } from './copy/copying.ts';
 import type { Copy, CopyQuestion } from './copy/parts.ts';
 import { MissingLogs } from './copy/missing.ts';
 import { Floors } from './apply/floors.ts';
+import { Defragmenter } from './trim/defragmenter.ts';
 import { EndedLogs } from './trim/ended.ts';
 import { HeldReports } from './trim/held.ts';
 import { Retention } from './trim/retention.ts';
@@ -114,6 +115,7 @@ export class LearnerNode {
   readonly barrier: Barrier;
   readonly comparison: Comparison;
   readonly copies: CopySource;
+  readonly defragmenter: Defragmenter;
   readonly ended: EndedLogs;
   /** How stores and state machines reach consensus. */
   readonly logs: ReplicatedLogs;
@@ -232,6 +234,7 @@ export class LearnerNode {
       scheduler,
       onFatal: ports.onFatal,
     });
+    this.defragmenter = new Defragmenter(this, ports);
     this.#floors = new Floors(this);
     store.listen((event) => {
       this.#onReplica(event);
@@ -329,6 +332,7 @@ export class LearnerNode {
     this.ended.tick();
     this.logs.closeIdle();
     this.retention.dropEntries();
+    this.defragmenter.tick();
     this.#discardUnnamed();
     this.#floors.askForFloors();
     for (const log of this.stopped.diverged()) this.#yieldToMajority(log);

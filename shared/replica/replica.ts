@@ -32,7 +32,7 @@ import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from 
 import type { LogSnapshot } from './machine-state.ts';
 import type { LogState } from './log-state.ts';
 import { keys, KINDS, lastNumberIn } from './rows.ts';
-import type { Rows, SpaceLeft } from './rows.ts';
+import type { FileUse, Rows, SpaceLeft } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
 import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
@@ -556,6 +556,23 @@ export class Replica {
       { rows: this.#buffer, dropped: this.#unswept, arriving: this.#arriving, block: this.checkpointSlots },
       count,
     );
+  }
+
+  get fileUse(): FileUse {
+    return this.#rows.fileUse ?? { used: 0, free: 0 };
+  }
+
+  /** See `Rows.shrink`. */
+  async shrink(pause: () => Promise<void>): Promise<void> {
+    try {
+      await this.#rows.shrink?.(async () => {
+        await pause();
+        this.#saver.assertSound();
+      });
+    } catch (error) {
+      if (error instanceof SynodError && error.code === 'DATA_LOSS') this.#saver.fail(error);
+      throw error;
+    }
   }
 
   /**

@@ -40,6 +40,13 @@ export interface SpaceLeft {
   readonly margin: number;
 }
 
+/** Bytes of the file that holds the rows. */
+export interface FileUse {
+  readonly used: number;
+  /** What `shrink` would give back. */
+  readonly free: number;
+}
+
 /** Whether less than so many margins are left beyond the space for a deletion. With 1, the disk is nearly full. */
 export function isShort({ left, forDeletion, margin }: SpaceLeft, margins = 1): boolean {
   return left < forDeletion + margins * margin;
@@ -81,6 +88,13 @@ export interface Rows {
    * Undefined where damage cannot change a key.
    */
   checkKeys?(): Generator<void, void>;
+  /** Undefined where there is no file. */
+  readonly fileUse?: FileUse;
+  /**
+   * Gives the free part of the file back to the system, while reads and commits go on. It awaits `pause` before each step. One call at a
+   * time. After DATA_LOSS, nothing more may be committed; any other error has changed nothing.
+   */
+  shrink?(pause: () => Promise<void>): Promise<void>;
 }
 
 export interface RowSnapshot {

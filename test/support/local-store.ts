@@ -47,7 +47,7 @@ export class LocalStore {
     const identity = { member: numberOf('member'), cluster: numberOf(`cluster ${++LocalStore.#started}`) };
     const served = servedStore(node, settings, identity, { deafness });
     const status = {
-      storeBytes: () => 0,
+      defragment: () => Promise.resolve(),
       applied: () => learner.end,
       leader: () => served.identity.member,
       answering: () => [],

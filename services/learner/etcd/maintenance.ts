@@ -1,8 +1,10 @@
 /** etcd's Maintenance service, as far as it means something here. */
+import { SynodError } from '../../../shared/base/errors.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { hashAt } from '../../../shared/kv/hash.ts';
+import type { Head } from '../../../shared/kv/head.ts';
 import { alarmsOf } from '../../../shared/kv/machine.ts';
 import { membersOf, MOVE_LEADER_VERSION } from '../../../shared/kv/members.ts';
 import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -18,14 +20,24 @@ import type { Call } from '../../../shared/wire/calls.ts';
 export const ETCD_VERSION = '3.6.0';
 
 export interface StoreStatus {
-  /** Bytes of the learner's store on disk. */
-  readonly storeBytes: () => number;
+  /** Shrinks the learner's file, which all its stores share. */
+  readonly defragment: () => Promise<void>;
   /** Slots of the store's log that are applied here. */
   readonly applied: () => number;
   /** The member that clients take for the leader while the cluster decides. */
   readonly leader: () => bigint;
   /** The members that are this learner, or another one that answers. */
   readonly answering: () => readonly bigint[];
+}
+
+const PAGE_BYTES = 4_096;
+
+/**
+ * What counts towards the quota, as in etcd. Free pages belong to no store here, and a compaction alone lowers it. In whole
+ * pages, and never 0: etcdctl divides by it.
+ */
+export function dbSizeOf({ bytes }: Pick<Head, 'bytes'>): number {
+  return Math.max(1, Math.ceil(bytes / PAGE_BYTES)) * PAGE_BYTES;
 }
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {
@@ -58,7 +70,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
         return {
           header,
           version: ETCD_VERSION,
-          dbSize: BigInt(status.storeBytes()),
+          dbSize: BigInt(dbSizeOf(store.node.head)),
           dbSizeInUse: BigInt(store.node.head.bytes),
           dbSizeQuota: BigInt(store.settings.quotaBytes),
           leader: hasLeader ? status.leader() : 0n,
@@ -75,9 +87,12 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
         };
       });
     },
-    // The space of what was compacted is used again without it.
     defragment: async (_request, call) => {
       await store.requireRoot(call);
+      await status.defragment().catch((error: unknown) => {
+        // As in etcd. Under its own code, an error about the disk would reach clients as "too many requests".
+        throw error instanceof SynodError ? new SynodError('UNKNOWN', error.message, 'none', error) : error;
+      });
       return { header: undefined };
     },
     hash: async (_request, call) => {

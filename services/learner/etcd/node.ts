@@ -191,6 +191,11 @@ export class StoreNode {
     return this.#batcher.submit(request, sender);
   }
 
+  /** Fills a slot of the log with a command that has no request. */
+  skipSlot(): Promise<void> {
+    return this.#batcher.tick();
+  }
+
   /**
    * Calls `listener` when users, roles or permissions have changed, before any watch has a later event. Returns how to
    * end this.

@@ -83,6 +83,12 @@ export class Data {
       if (why === undefined) log.info({}, 'the disk has space again: what waited is saved');
       else log.error({}, `${why}; nothing is saved until there is more`);
     };
+    const file = given === undefined ? join(data, 'data.mdb') : undefined;
+    let unwatch = (): void => undefined;
+    const watch = (): void => {
+      unwatch();
+      if (file !== undefined) unwatch = watchFile(file, onGone);
+    };
     try {
       const onUnnamed = (number: number): void => {
         const what = `log number ${number} of the learner's store is damaged, and even its name cannot be read`;
@@ -96,11 +102,14 @@ export class Data {
           machineOf,
           onFull,
           onUnnamed,
+          onReplaced: watch,
           commandBytesMax: Math.max(heapLimit(), COMMAND_BYTES_MIN),
         }));
-      const file = given === undefined ? join(data, 'data.mdb') : undefined;
-      const unwatch = file === undefined ? () => undefined : watchFile(file, onGone);
-      return new Data(store, { release: () => lock.release().finally(unwatch) }, file, full, { folder: data, log });
+      watch();
+      return new Data(store, { release: () => lock.release().finally(() => unwatch()) }, file, full, {
+        folder: data,
+        log,
+      });
     } catch (error) {
       await lock.release();
       throw error;

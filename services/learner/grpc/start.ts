@@ -175,7 +175,6 @@ class LearnerProcess implements RunningLearner {
     this.#stores = new Stores(config, {
       host,
       node: this.#node,
-      storeBytes: () => data.bytes,
       others: () => this.#peers.connected(),
       versionOf: (machine) => this.#peers.versions.versionOf(machine),
       deafness: () => this.#readiness.deafness(),

@@ -8,6 +8,7 @@ import { changeOf, endedBy, hasLimits } from '../../../shared/machine/retention.
 import type { Retention as Limits, RetentionList } from '../../../shared/machine/retention.ts';
 import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
+import type { LogProgress } from '../../../shared/replica/types.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { Barrier } from '../barrier.ts';
 import type { CopySource } from '../copy/source.ts';
@@ -70,9 +71,9 @@ export class Retention {
       const progress =
         this.#parts.store.hasMachine(log) || isProbeLog(log) ? this.#parts.store.progress(log) : undefined;
       if (progress === undefined) continue;
-      const { next, held } = progress;
+      const { next } = progress;
       const latest = { below: next - this.#options.nearSlots, bytes: this.#options.keptBytesMax ?? KEPT_BYTES_MAX };
-      this.#keep(log, latest, Math.min(this.#parts.agreement.secured(log, held), needed.get(log) ?? next));
+      this.#keep(log, latest, this.#neededFrom(progress, needed));
     }
     const ends = new Map<string, number>();
     for (const [log, { below, slots = Infinity, bytes = Infinity }] of this.#retained()) {
@@ -83,6 +84,16 @@ export class Retention {
     if (ends.size === 0 || this.#isKeepingLatest) return;
     this.#isKeepingLatest = true;
     this.#keepLatest(ends).then(() => (this.#isKeepingLatest = false), this.#options.onFatal);
+  }
+
+  /** The same for one log with a state machine, but also its latest entries go, as far as they are below this slot. */
+  dropBelow(log: string, below: number): void {
+    const progress = this.#parts.store.progress(log);
+    if (progress !== undefined) this.#keep(log, { below }, this.#neededFrom(progress, this.#parts.copies.needed()));
+  }
+
+  #neededFrom({ log, next, held }: LogProgress, byCopies: ReadonlyMap<string, number>): number {
+    return Math.min(this.#parts.agreement.secured(log, held), byCopies.get(log) ?? next);
   }
 
   /**

@@ -8,6 +8,7 @@ import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
+import type { LmdbRowsOptions } from './rows.ts';
 import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
 import { Replica } from '../replica.ts';
 import type { StoreOptions } from '../replica.ts';
@@ -15,7 +16,7 @@ import { readIdentity } from '../head.ts';
 import { StoreDamage } from '../damage.ts';
 import { keys, logInKey } from '../rows.ts';
 
-export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
+export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'>, Pick<LmdbRowsOptions, 'onReplaced'> {
   /** The folder; made when it is missing. One process at a time: the caller holds the folder's lock. */
   readonly folder: string;
   /** Told that the disk is full and nothing is saved, and with undefined that it goes on. Default: what is applied fails. */

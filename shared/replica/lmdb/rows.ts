@@ -8,12 +8,12 @@
  *   is waited out before the transaction begins. Meanwhile the rows of ended logs and of abandoned copies are removed.
  */
 import { constants } from 'node:os';
-import { open } from 'lmdb';
 import type { RangeOptions, RootDatabase, Transaction } from 'lmdb';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../base/disk.ts';
-import { diskErrorText, fullText, spaceIn } from '../../process/disk-error.ts';
+import { diskErrorText, fullText, spaceIn, spaceText } from '../../process/disk-error.ts';
 import { hasChecksums, sealed, unsealed } from './checksums.ts';
+import { DataFile, reasonOf } from './data-file.ts';
 import { Edges, machineOfKey } from './edges.ts';
 import type { SeenRows } from './edges.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
@@ -23,13 +23,14 @@ import { Impatient } from './impatient.ts';
 import { markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace, LMDB_KEY_BYTES_MAX } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
+import { removeDraft, Shrinking, STEP_BYTES } from './shrinking.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import { amountOf, marginsOf, neededFor, usageOf } from './usage.ts';
 import type { Usage } from './usage.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../damage.ts';
 import { discarding, isShort, keys } from '../rows.ts';
-import type { Amount, Change, Rows, RowSnapshot, SpaceLeft } from '../rows.ts';
+import type { Amount, Change, FileUse, Rows, RowSnapshot, SpaceLeft } from '../rows.ts';
 
 export interface LmdbRowsOptions {
   readonly folder: string;
@@ -40,6 +41,8 @@ export interface LmdbRowsOptions {
   readonly isRaw?: boolean;
   /** Told that the disk is full and transactions wait, and with undefined that they go on. Default: none waits, and each fails. */
   readonly onFull?: (why: string | undefined) => void;
+  /** Told that `shrink` has put another file in the place of `data.mdb`. */
+  readonly onReplaced?: () => void;
 }
 
 /** What a transaction with one small row needs: a page for each level of the tree, and for the list of free pages. */
@@ -67,12 +70,6 @@ const BAD_TXN = -30_782;
 const DAMAGE_HINT =
   '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data folder away';
 
-/**
- * By default, lmdb-js keeps its list of free pages between transactions and writes only the parts that changed. It can miss a part, and
- * then fails the commit (lmdb-js issue 321). With this option, every transaction loads the parts that it needs, and writes all of those.
- */
-export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
-
 /** Each `use` needs a `done`. The types of lmdb-js lack it. */
 type Counted = Transaction & { use(): void };
 
@@ -80,7 +77,10 @@ type Counted = Transaction & { use(): void };
 export class WriteFailure extends Error {}
 
 export class LmdbRows implements Rows {
-  readonly #db: RootDatabase<Uint8Array, Uint8Array>;
+  #live: DataFile;
+  /** Files that were replaced and are still being read, with their bytes. */
+  readonly #replaced = new Map<DataFile, number>();
+  #shrinking: Shrinking | undefined;
   readonly #options: LmdbRowsOptions;
   /** False for a file of format 1, until its learner has started, and with `isRaw`. */
   readonly hasChecksums: boolean;
@@ -110,17 +110,9 @@ export class LmdbRows implements Rows {
     if (!isReadOnly) requireSpaceToOpen(folder);
     try {
       checkLmdbFiles(folder, isReadOnly);
+      if (!isReadOnly) removeDraft(folder);
       if (!isReadOnly) fillLockFile(folder);
-      this.#db = open<Uint8Array, Uint8Array>({
-        path: folder,
-        readOnly: isReadOnly,
-        ...syncOptions(rollsBack),
-        ...FREE_PAGE_OPTIONS,
-        // A dot in the folder's name must not make it a file's.
-        noSubdir: false,
-        encoding: 'binary',
-        keyEncoding: 'binary',
-      });
+      this.#live = new DataFile(folder, { readOnly: isReadOnly, ...syncOptions(rollsBack) });
     } catch (error) {
       if (error instanceof SynodError) throw error;
       const why = diskErrorText(error, folder);
@@ -129,6 +121,10 @@ export class LmdbRows implements Rows {
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
     this.hasChecksums = options.isRaw !== true && hasChecksums(this.#stored(keys.identity()), () => this.#sample());
+  }
+
+  get #db(): RootDatabase<Uint8Array, Uint8Array> {
+    return this.#live.db;
   }
 
   /** The first few rows, with their checksums. */
@@ -154,16 +150,16 @@ export class LmdbRows implements Rows {
   }
 
   /** A read of a state machine's rows throws `Damage` if one of them may hide at its edges. Offline, all rows are checked first. */
-  #withEdges(range: KeyRange): KeyRange {
+  #withEdges(range: KeyRange, file = this.#live): KeyRange {
     const log = machineOfKey(range.start);
     if (log === undefined || !this.hasChecksums || this.#options.isReadOnly === true) return range;
     const within = range.transaction === undefined ? {} : { transaction: range.transaction };
     const rows: SeenRows = {
       get: (key) => {
-        const value = key.length === 0 || key.length > LMDB_KEY_BYTES_MAX ? undefined : this.#stored(key, within);
+        const value = key.length === 0 || key.length > LMDB_KEY_BYTES_MAX ? undefined : this.#stored(key, within, file);
         return value === undefined ? undefined : this.#checked(key, value);
       },
-      range: (start, end) => this.#read({ start, end, ...within }, false),
+      range: (start, end) => this.#read({ start, end, ...within }, false, file),
     };
     return {
       ...range,
@@ -173,9 +169,9 @@ export class LmdbRows implements Rows {
     };
   }
 
-  #stored(key: Uint8Array, within?: Pick<KeyRange, 'transaction'>): Uint8Array | undefined {
+  #stored(key: Uint8Array, within?: Pick<KeyRange, 'transaction'>, { db } = this.#live): Uint8Array | undefined {
     try {
-      return this.#db.get(key, within);
+      return db.get(key, within);
     } catch (error) {
       throw this.#readError(error);
     }
@@ -199,20 +195,26 @@ export class LmdbRows implements Rows {
   }
 
   snapshot(): RowSnapshot {
+    const file = this.#live;
     // The transaction that all reads share may have begun before the last commit.
-    this.#db.resetReadTxn();
-    const transaction = this.#db.useReadTransaction();
+    file.db.resetReadTxn();
+    const transaction = file.db.useReadTransaction();
     const { spare, end } = this.#file([]);
     const mark = { spare, end };
     this.#snapshots.add(mark);
+    file.beginRead();
+    let isOpen = true;
     return {
-      range: (from, below) => this.#read({ start: from, end: below, transaction }),
-      pass: (from, below, most) => this.#pass({ start: from, end: below, transaction }, most),
+      range: (from, below) => this.#read({ start: from, end: below, transaction }, true, file),
+      pass: (from, below, most) => this.#pass({ start: from, end: below, transaction }, most, file),
       // Well before the disk is nearly full, because stores refuse writes from then on.
-      isTooCostly: () => this.#file().end > end && isShort(this.space, 2),
+      isTooCostly: () => (file !== this.#live || this.#file().end > end) && isShort(this.space, 2),
       close: () => {
+        if (!isOpen) return;
+        isOpen = false;
         this.#snapshots.delete(mark);
         transaction.done();
+        file.endRead();
       },
     };
   }
@@ -262,22 +264,19 @@ export class LmdbRows implements Rows {
   }
 
   /** No checksum is read between the edges, so the keys there must be in order with their neighbours. */
-  #pass(given: KeyRange, most: number): Passed {
-    const range = this.#withEdges(given);
+  #pass(given: KeyRange, most: number, file = this.#live): Passed {
+    const { db } = file;
+    const range = this.#withEdges(given, file);
     // LMDB skips rows without looking at them. Its own counting cannot be used: it ends the transaction of a snapshot.
     const keysAt = (offset: number, limit: number): Uint8Array[] =>
-      this.#reading(() => [...this.#db.getKeys({ offset, limit, ...range })]);
+      this.#reading(() => [...db.getKeys({ offset, limit, ...range })]);
     const begin = keysAt(0, 2);
     const [first] = begin;
     if (first !== undefined) {
       const before = Math.min(most, 1);
       const near = keysAt(most - before, before + 2);
       this.#requireOrder(
-        () =>
-          beginsAt(this.#db, range, first) &&
-          isInPlace(this.#db, range, first) &&
-          areInOrder(begin) &&
-          areInOrder(near),
+        () => beginsAt(db, range, first) && isInPlace(db, range, first) && areInOrder(begin) && areInOrder(near),
       );
       range.onEdge?.(first);
       const next = near[before];
@@ -285,31 +284,34 @@ export class LmdbRows implements Rows {
     }
     let count = 0;
     let last: Uint8Array | undefined;
-    for (last of this.#db.getKeys(range)) count++;
-    this.#requireOrder(() => endsAt(this.#db, range, last));
+    for (last of db.getKeys(range)) count++;
+    this.#requireOrder(() => endsAt(db, range, last));
     if (last !== undefined) range.onEdge?.(last);
     return { count, next: undefined };
   }
 
-  *#read(options: KeyRange & RangeOptions, checksEdges = true): Generator<Row, void> {
-    const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
+  *#read(options: KeyRange & RangeOptions, checksEdges = true, file = this.#live): Generator<Row, void> {
+    const { db } = file;
+    const rows = (db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
     // The range may be read over several turns, and its end must be checked against the same rows.
-    const transaction = options.transaction ?? this.#db.useReadTransaction();
+    const transaction = options.transaction ?? db.useReadTransaction();
     if (options.transaction !== undefined) (transaction as Counted).use();
-    const range = checksEdges ? this.#withEdges({ ...options, transaction }) : { ...options, transaction };
+    const range = checksEdges ? this.#withEdges({ ...options, transaction }, file) : { ...options, transaction };
     let last: Uint8Array | undefined;
+    file.beginRead();
     try {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
         const { key } = row;
         const value = this.#checked(key, row.value);
-        if (last === undefined) this.#requireOrder(() => beginsAt(this.#db, range, key));
+        if (last === undefined) this.#requireOrder(() => beginsAt(db, range, key));
         last = key;
         yield { key, value };
       }
-      this.#requireOrder(() => endsAt(this.#db, range, last));
+      this.#requireOrder(() => endsAt(db, range, last));
     } finally {
       rows.return?.();
       transaction.done();
+      file.endRead();
     }
   }
 
@@ -362,7 +364,75 @@ export class LmdbRows implements Rows {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#db.close();
+    await this.#endShrinking();
+    for (const { db } of [...this.#replaced.keys(), this.#live]) await db.close();
+  }
+
+  get fileUse(): FileUse {
+    const { used, end } = this.#file();
+    return { used, free: end - used };
+  }
+
+  async shrink(pause: () => Promise<void>): Promise<void> {
+    const { folder, onReplaced } = this.#options;
+    const old = this.#live;
+    let shrinking: Shrinking;
+    try {
+      this.#requireSpaceToShrink();
+      shrinking = this.#shrinking = new Shrinking(folder);
+      do {
+        await pause();
+        this.#requireSpaceToShrink();
+        shrinking.requireSound();
+        await shrinking.add(this.#reading(() => shrinking.nextRows(old)) ?? this.#throwMisplaced());
+      } while (!shrinking.isComplete);
+      while (this.#underWay.size > 0) await Promise.all(this.#underWay.keys());
+      this.#requireSpaceToShrink();
+      shrinking.replace(old);
+    } catch (error) {
+      await this.#endShrinking();
+      if (error instanceof SynodError) throw error;
+      throw new SynodError('UNAVAILABLE', `data.mdb cannot be shrunk: ${diskErrorText(error, folder)}`, 'none', error);
+    }
+    this.#replaced.set(old, this.#file().end);
+    this.#live = shrinking.file;
+    this.#shrinking = undefined;
+    // They hold no page of the new file.
+    this.#snapshots.clear();
+    onReplaced?.();
+    try {
+      shrinking.finish();
+    } catch (error) {
+      throw new SynodError(
+        'DATA_LOSS',
+        `the learner's store could not be synced: ${diskErrorText(error, folder)}`,
+        'unknown',
+        error,
+      );
+    }
+    this.#keepTail();
+    const closed = old.closeWhenUnread().then(() => this.#replaced.delete(old));
+    if (!old.isRead) await closed;
+  }
+
+  /** The rest of the copy must fit beside the file, and must not be what makes stores refuse writes. */
+  #requireSpaceToShrink(): void {
+    if (this.#isClosed) throw new SynodError('CANCELLED', 'the store is closed');
+    const { folder } = this.#options;
+    const copied = this.#shrinking === undefined ? 0 : usageOf(this.#shrinking.file.db.getStats()).used;
+    const needed = Math.max(0, this.#file().used - copied) + STEP_BYTES;
+    const { space } = this;
+    const wouldBeShort = !isShort(space) && isShort({ ...space, left: space.left - needed });
+    const hasFiles = (spaceIn(folder)?.files ?? Infinity) >= STORE_FILES;
+    if (this.#waiting === undefined && hasFiles && hasSpace(folder, needed) && !wouldBeShort) return;
+    const text = `data.mdb cannot be shrunk: the disk cannot spare ${needed} bytes for a copy of what is in use (${spaceText(folder)})`;
+    throw new SynodError('RESOURCE_EXHAUSTED', text);
+  }
+
+  async #endShrinking(): Promise<void> {
+    const shrinking = this.#shrinking;
+    this.#shrinking = undefined;
+    await shrinking?.discard();
   }
 
   giveUp(log: number): void {
@@ -413,8 +483,8 @@ export class LmdbRows implements Rows {
   }
 
   /**
-   * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. The file never
-   * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too.
+   * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. To shrink
+   * the file takes space, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too.
    */
   #fits(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
     const file = this.#file();
@@ -446,7 +516,8 @@ export class LmdbRows implements Rows {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
     const file = this.#file();
     const { spare } = file;
-    const pinned = this.#snapshots.size === 0 ? 0 : this.#file([]).spare - spare;
+    let pinned = this.#snapshots.size === 0 ? 0 : this.#file([]).spare - spare;
+    for (const bytes of this.#replaced.values()) pinned += bytes;
     return { left: free + spare, pinned, ...marginsOf(total, file) };
   }
 
@@ -470,24 +541,15 @@ export class LmdbRows implements Rows {
     this.#owesTransaction = changes.length >= MANY_CHANGES && isShort(this.space, 2);
     const { keyBytes, valueBytes } = this.#snapshots.size === 0 ? NO_CHANGES : amountOf(changes);
     for (const snapshot of this.#snapshots) snapshot.spare -= keyBytes + valueBytes;
+    const stored = this.hasChecksums ? sealed : undefined;
     try {
-      await this.#db.batch(() => {
-        let handled: Promise<unknown> | undefined;
-        for (const { key, value } of changes) {
-          // One promise answers for the whole batch; those of its parts end with it.
-          const part =
-            value === undefined
-              ? this.#db.remove(key)
-              : this.#db.put(key, this.hasChecksums ? sealed(key, value) : value);
-          if (part !== handled) part.catch(() => undefined);
-          handled = part;
-        }
-      });
+      await this.#live.write(changes, stored);
     } catch (error) {
       throw await this.#writeError(error, DAMAGE_CODES);
     } finally {
       this.#gap = undefined;
     }
+    if (this.#shrinking !== undefined) await this.#shrinking.add(changes, stored);
     this.#keepTail();
   }
 
@@ -525,12 +587,6 @@ function requireSpaceToOpen(folder: string): void {
 /** LMDB knows the last synced transaction of a store with an early head only in the mode that wrote it. */
 function syncOptions(rollsBack: boolean): { overlappingSync: boolean; safeRestore: boolean } {
   return { overlappingSync: rollsBack, safeRestore: rollsBack };
-}
-
-/** LMDB keeps the reason of a failed commit behind its error, as a promise that is rejected. */
-export function reasonOf(error: unknown): Promise<unknown> {
-  const { commitError } = error as { readonly commitError?: Promise<never> };
-  return commitError === undefined ? Promise.resolve(error) : commitError.catch((reason: unknown) => reason);
 }
 
 /** The file when a snapshot began. Bytes. */

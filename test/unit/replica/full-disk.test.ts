@@ -8,6 +8,7 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statfsSync,
@@ -80,6 +81,26 @@ function fill(left = 256 * 1024): void {
     rmSync(ballast);
     await data.close();
     rmSync(config.data, { recursive: true });
+  });
+
+  test('does not shrink its file without space for a copy, gives up when others take that, and goes on', async () => {
+    const home = join(folder, 'shrunk');
+    const rows = new LmdbRows({ folder: home });
+    const row = (i: number, value?: Uint8Array): Change => ({ key: Uint8Array.of(9, i), value });
+    await rows.commit([1, 2, 3].map((i) => row(i, Buffer.alloc(300_000, i))));
+    await rows.commit([row(1), row(2)]);
+    const full = { code: 'RESOURCE_EXHAUSTED' };
+    await expect(rows.shrink(() => Promise.resolve(fill(2_000_000)))).rejects.toMatchObject(full);
+    await expect(rows.shrink(() => Promise.resolve())).rejects.toMatchObject(full);
+    expect(readdirSync(home)).toEqual(['data.mdb', 'lock.mdb']);
+    await rows.commit([row(4, Uint8Array.of(4))]);
+    rmSync(ballast);
+    const before = statfsSync(folder).bavail;
+    await rows.shrink(() => Promise.resolve());
+    expect(statfsSync(folder).bavail - before).toBeGreaterThan(100);
+    expect([...rows.all()].map(({ value }) => value[0])).toEqual([3, 4]);
+    await rows.close();
+    rmSync(home, { recursive: true });
   });
 
   test('waits, tells why, and applies all in order once there is space', async () => {

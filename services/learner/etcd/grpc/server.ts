@@ -32,8 +32,6 @@ import { storeServing } from './services.ts';
 export interface StorePorts {
   readonly host: Host;
   readonly node: LearnerNode;
-  /** Bytes of the learner's store on disk. */
-  readonly storeBytes: () => number;
   /** The version of commands that a state machine understands at all learners. */
   readonly versionOf: (machine: string) => number;
   /** Other learners that answer. */

@@ -1,0 +1,70 @@
+/** One open file of LMDB. When a smaller one has taken its place (`shrinking.ts`), it stays open for those who still read it. */
+import { open } from 'lmdb';
+import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
+import type { Change } from '../rows.ts';
+
+/**
+ * By default, lmdb-js keeps its list of free pages between transactions and writes only the parts that changed. It can miss a part, and
+ * then fails the commit (lmdb-js issue 321). With this option, every transaction loads the parts that it needs, and writes all of those.
+ */
+export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
+
+export class DataFile {
+  readonly db: RootDatabase<Uint8Array, Uint8Array>;
+  #readers = 0;
+  #onUnread: (() => void) | undefined;
+
+  constructor(folder: string, options: RootDatabaseOptions = {}) {
+    this.db = open<Uint8Array, Uint8Array>({
+      path: folder,
+      overlappingSync: false,
+      ...options,
+      ...FREE_PAGE_OPTIONS,
+      // A dot in the folder's name must not make it a file's.
+      noSubdir: false,
+      encoding: 'binary',
+      keyEncoding: 'binary',
+    });
+  }
+
+  /** Writes one transaction, after those of earlier calls. `stored`: what goes to disk for a value. */
+  async write(
+    changes: readonly Change[],
+    stored = (_key: Uint8Array, value: Uint8Array): Uint8Array => value,
+  ): Promise<void> {
+    const { db } = this;
+    await db.batch(() => {
+      let handled: Promise<unknown> | undefined;
+      for (const { key, value } of changes) {
+        // One promise answers for the whole batch; those of its parts end with it.
+        const part = value === undefined ? db.remove(key) : db.put(key, stored(key, value));
+        if (part !== handled) part.catch(() => undefined);
+        handled = part;
+      }
+    });
+  }
+
+  get isRead(): boolean {
+    return this.#readers > 0;
+  }
+
+  /** Each call needs an `endRead`. */
+  beginRead(): void {
+    this.#readers++;
+  }
+
+  endRead(): void {
+    if (--this.#readers === 0) this.#onUnread?.();
+  }
+
+  async closeWhenUnread(): Promise<void> {
+    if (this.isRead) await new Promise<void>((resolve) => (this.#onUnread = resolve));
+    await this.db.close();
+  }
+}
+
+/** LMDB keeps the reason of a failed commit behind its error, as a promise that is rejected. */
+export function reasonOf(error: unknown): Promise<unknown> {
+  const { commitError } = error as { readonly commitError?: Promise<never> };
+  return commitError === undefined ? Promise.resolve(error) : commitError.catch((reason: unknown) => reason);
+}
