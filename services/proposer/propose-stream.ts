@@ -61,6 +61,8 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   readonly #ports: ProposePorts;
   readonly #stream: Stream<ProposeStreamResponse>;
   #state: State = { kind: 'new' };
+  /** As the hello names it. */
+  #log = '';
   /** Of this turn. */
   #answers: Answered[] = [];
   #progress: WireProgress[] = [];
@@ -123,6 +125,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         ? bytesOf(newId() + newId(), CLIENT_KEY_BYTES, 'client')
         : copyOf(message.hello.client);
     const { log, client = clientIdOf(key), session } = hello;
+    this.#log = log;
     if (session !== undefined) return this.#welcome({ log, client, session }, key);
     this.#state = { kind: 'opening', held: [] };
     new Propose(this.#node, this.#ports).open(log, client, this.#stream, timeoutMs, 'multi').then(
@@ -158,7 +161,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     const count = payloads.length;
     if (count === 0) throw new SynodError('INVALID_ARGUMENT', 'a message of proposals has none', 'unknown');
     try {
-      const demand = readProposals(proposals);
+      const demand = readProposals(proposals, this.#log);
       if (this.#unanswered + count > UNANSWERED_MAX)
         throw new SynodError(
           'RESOURCE_EXHAUSTED',

@@ -12,7 +12,7 @@ import type { Extents } from './deletions.ts';
 import { Refusal } from './errors.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
-import { ATOMIC_VERSION, MARK_ABOVE, UNSETTLED_MAX } from './marks.ts';
+import { ATOMIC_VERSION, hasManyMarks, MARK_ABOVE } from './marks.ts';
 import { boundsOf, eachKey, sizeOfKey, stateOf } from './reading.ts';
 import type { AnswerRows, Bounds, Found } from './reading.ts';
 import type { Steps } from './steps.ts';
@@ -119,7 +119,7 @@ export class Answers {
     const size = yield* sizeOf(looked, head, others);
     const { weight, bytes, extents } = yield* deletionsOf(rows, head, ops);
     const isLarge = weight > this.markAbove || size.bytes + bytes > BYTES_MAX;
-    if (isLarge && head.marks.length >= UNSETTLED_MAX) throw new Refusal('too many requests');
+    if (isLarge && hasManyMarks(head)) throw new Refusal('too many requests');
     this.take(isLarge ? size : { ...size, bytes: size.bytes + bytes, deleted: weight });
     return isLarge ? extents : undefined;
   }

@@ -9,6 +9,7 @@ import type { ReadableRows, Row, WritableRows } from '../machine/state-machine.t
 import { readHead } from './head.ts';
 import type { Head } from './head.ts';
 import { KIND } from './rows.ts';
+import { readableWithTrie, writableWithTrie } from './trie.ts';
 
 const UPPER = 128;
 /** These belong to the store itself, whatever state it holds. In ascending order. */
@@ -18,16 +19,24 @@ const CLEARED = { rows: 4_000, bytes: 4 * 1024 * 1024 };
 
 /** The rows that clients see. */
 export function liveRows(all: ReadableRows): ReadableRows {
-  return readHead(all).isUpper ? readable(all, () => true) : all;
+  const { isUpper, hasTrie } = readHead(all);
+  const rows = isUpper ? readable(all, () => true) : all;
+  return hasTrie ? readableWithTrie(rows) : rows;
 }
 
 /** The same for a command. They follow the head when it changes the bank. */
 export function liveRowsOf(all: WritableRows, head: Head): WritableRows {
-  return writable(all, () => head.isUpper);
+  return writableWithTrie(
+    writable(all, () => head.isUpper),
+    head,
+  );
 }
 
 export function idleRowsOf(all: WritableRows, head: Head): WritableRows {
-  return writable(all, () => !head.isUpper);
+  return writableWithTrie(
+    writable(all, () => !head.isUpper),
+    head,
+  );
 }
 
 /** Removes some rows of the idle bank, if it has leftovers. */

@@ -35,6 +35,8 @@ export interface Head {
   full: number;
   /** Whether long keys count as several (`long-keys.ts`). Until then, the row is as earlier versions wrote it. */
   hasLongKeys: boolean;
+  /** Whether a key was ever too long for one row (`trie.ts`). */
+  hasTrie: boolean;
   /** Which bank of rows is live, and whether the other one has rows that are to be removed (`banks.ts`). */
   isUpper: boolean;
   hasLeftovers: boolean;
@@ -101,8 +103,13 @@ function unsettledIn(from: ByteReader): Unsettled[] {
   return marks;
 }
 
-function flagsIn(bits: number): Pick<Head, 'hasLongKeys' | 'isUpper' | 'hasLeftovers'> {
-  return { hasLongKeys: (bits & 1) > 0, isUpper: (bits & 2) > 0, hasLeftovers: (bits & 4) > 0 };
+function flagsIn(bits: number): Pick<Head, 'hasLongKeys' | 'isUpper' | 'hasLeftovers' | 'hasTrie'> {
+  return {
+    hasLongKeys: (bits & 1) > 0,
+    isUpper: (bits & 2) > 0,
+    hasLeftovers: (bits & 4) > 0,
+    hasTrie: (bits & 8) > 0,
+  };
 }
 
 export function writeHead(rows: WritableRows, head: Head): void {
@@ -114,7 +121,8 @@ export function writeHead(rows: WritableRows, head: Head): void {
     .varint(sweepAt.revision)
     .varint(sweepAt.sub);
   to.varint(round).varint(clock).varint(stepMax).varint(unmoved).varint(bytes).varint(full);
-  const flags = Number(head.hasLongKeys) + 2 * Number(head.isUpper) + 4 * Number(head.hasLeftovers);
+  const flags =
+    Number(head.hasLongKeys) + 2 * Number(head.isUpper) + 4 * Number(head.hasLeftovers) + 8 * Number(head.hasTrie);
   if (head.deletedAt + head.markedAt > 0) to.varint(flags).varint(head.deletedAt).varint(head.markedAt);
   else if (flags > 0) to.varint(flags);
   for (const mark of head.marks) {

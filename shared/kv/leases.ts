@@ -16,7 +16,7 @@ import type { Answers } from './answers.ts';
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
 import { Refusal } from './errors.ts';
-import { weightOf } from './long-keys.ts';
+import { placesOf, weightOf } from './long-keys.ts';
 import { ATOMIC_VERSION, Extent, KEYS_MAX, UNSETTLED_MAX } from './marks.ts';
 import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from './rows.ts';
 import type { Lease } from './rows.ts';
@@ -230,8 +230,12 @@ function* eachKeyOf(rows: ReadableRows, now: Readable, id: bigint, visit: (key: 
 /** The first keys from `from` on that have an `attached` row for this lease. A mark may have deleted them. */
 export function pageOfLease(rows: ReadableRows, id: bigint, from: Uint8Array): Page<Uint8Array> {
   const items: Uint8Array[] = [];
-  for (const { key } of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1]))
-    if (items.push(keyIn(key)) === PAGE) return { items, next: after(keyIn(key)) };
+  let left = PAGE;
+  for (const row of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1])) {
+    const key = keyIn(row.key);
+    items.push(key);
+    if ((left -= placesOf(key)) <= 0) return { items, next: after(key) };
+  }
   return { items, next: undefined };
 }
 
@@ -261,7 +265,7 @@ function firstKeys(rows: ReadableRows, head: Head, id: bigint, most: number): { 
 /** Removes a lease with its keys, and returns their weight. */
 function* remove(rows: WritableRows, head: Head, id: bigint, extent: Extent, answers: Answers): Steps<number> {
   const writing = new Writing(rows, head, answers.version);
-  if (extent.weight > answers.markAbove) writing.mark(extent, id);
+  if (extent.weight > answers.markAbove) writing.mark(extent, { from: NOTHING, below: undefined }, id);
   else if (extent.count > 0) yield* writing.delete(yield* keysOf(rows, head, id));
   writing.end();
   count(rows, 'leases', -1);

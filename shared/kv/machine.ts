@@ -53,7 +53,8 @@ import { Writing } from './writing.ts';
  * Version 6 reads earlier revisions before a transaction changes anything (`txn.ts`), and limits the bytes of the keys
  * that a command deletes (`long-keys.ts`). Version 7 sweeps the history that `begin` compacts. Version 8 limits the
  * searches for keys of leases that the rights of a request take (`rights.ts`). Version 9 deletes up to a million keys
- * at one revision (`marks.ts`), and no longer counts deleted keys against a request.
+ * at one revision (`marks.ts`), no longer counts deleted keys against a request, and takes keys of any length
+ * (`trie.ts`).
  */
 export const STORE_VERSION = 9;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
@@ -321,7 +322,7 @@ function manage({ rows, head, version }: State, change: Change | undefined): voi
     case 'roleDelete':
       return deleteRole(rows, change.value);
     case 'roleGrantPermission':
-      return grantPermission(rows, change.value);
+      return grantPermission(rows, change.value, version);
     case 'roleRevokePermission':
       return revokePermission(rows, change.value);
     default:

@@ -7,11 +7,12 @@
  * Whoever changes a marked key writes its deletion first. So a mark concerns only the newest state of a key.
  */
 import { compareBytes } from '../base/batch.ts';
-import { after } from '../base/bytes.ts';
+import { after, joined } from '../base/bytes.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
-import { readMark, rowKeys } from './rows.ts';
+import type { Bounds } from './reading.ts';
+import { PLAIN_KEY_BYTES_MAX, readMark, rowKeys } from './rows.ts';
 import type { KeyState, Mark, Place } from './rows.ts';
 
 /**
@@ -27,6 +28,8 @@ export const KEYS_MAX = 1_000_000;
 export const MARK_ABOVE = 1_000;
 /** Every read looks at the marks that are not settled. With so many, further large deletions wait. */
 export const UNSETTLED_MAX = 1_000;
+/** The same for the bytes of their bounds. */
+const UNSETTLED_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The keys that a deletion finds, without keeping them. */
 export class Extent {
@@ -44,11 +47,31 @@ export class Extent {
     this.#last = key;
   }
 
-  /** Undefined without keys. */
-  get bounds(): Pick<Mark, 'from' | 'below'> | undefined {
+  /**
+   * Bounds around the keys, within the range in which they were found; undefined without keys. Marks stand in the head,
+   * so of a very long key they take only the beginning.
+   */
+  boundsIn(range: Bounds): Pick<Mark, 'from' | 'below'> | undefined {
     if (this.#first === undefined || this.#last === undefined) return undefined;
-    return { from: this.#first, below: after(this.#last) };
+    const [from, below] = [this.#first.subarray(0, PLAIN_KEY_BYTES_MAX), above(this.#last)];
+    return {
+      from: compareBytes(from, range.from) < 0 ? range.from : from,
+      below: range.below !== undefined && compareBytes(range.below, below) < 0 ? range.below : below,
+    };
   }
+}
+
+/** A short bound just above the key, if there is one. */
+function above(key: Uint8Array): Uint8Array {
+  if (key.length <= PLAIN_KEY_BYTES_MAX) return after(key);
+  const at = key.subarray(0, PLAIN_KEY_BYTES_MAX).findLastIndex((byte) => byte < 0xff);
+  return at < 0 ? after(key) : joined([key.subarray(0, at), Uint8Array.of((key[at] ?? 0) + 1)]);
+}
+
+/** Whether further large deletions must wait until some marks are settled. */
+export function hasManyMarks({ marks }: Head): boolean {
+  const bytes = marks.reduce((sum, { from, below }) => sum + from.length + below.length, 0);
+  return marks.length >= UNSETTLED_MAX || bytes >= UNSETTLED_BYTES_MAX;
 }
 
 /** The mark that has deleted a key whose rows say that this is its newest state. */

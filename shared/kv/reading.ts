@@ -4,6 +4,7 @@ import { after, copyOf, textOfBytes } from '../base/bytes.ts';
 import type { Passed, ReadableRows, Row } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Head } from './head.ts';
+import { placesOf } from './long-keys.ts';
 import { markOver } from './marks.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
 import type { Event, KeyState, Place } from './rows.ts';
@@ -105,8 +106,8 @@ export function eventAt(rows: ReadableRows, place: Place): Event | undefined {
 export class Pace {
   #bytes = 0;
 
-  isPauseAfter({ value }: Event): boolean {
-    this.#bytes += value.length + PAUSE_BYTES / PAUSE_EVENTS;
+  isPauseAfter({ key, value }: Event): boolean {
+    this.#bytes += key.length + value.length + PAUSE_BYTES / PAUSE_EVENTS;
     if (this.#bytes < PAUSE_BYTES) return false;
     this.#bytes = 0;
     return true;
@@ -188,10 +189,13 @@ export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = fal
 function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds): Page<Found> {
   const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](below);
   const items: Found[] = [];
+  let left = PAGE;
   // Nothing else may be read while the loop runs.
-  for (const { key, value } of rows.range(rowKeys[kind](from), end))
-    if (items.push({ key: key.subarray(1), state: readKey(value) }) === PAGE)
-      return { items, next: after(key.subarray(1)) };
+  for (const row of rows.range(rowKeys[kind](from), end)) {
+    const key = row.key.subarray(1);
+    items.push({ key, state: readKey(row.value) });
+    if ((left -= placesOf(key)) <= 0) return { items, next: after(key) };
+  }
   return { items, next: undefined };
 }
 

@@ -2,16 +2,26 @@
  * The rows of a store. They are part of its log's fingerprint, so their format never changes for the commands that a
  * log may hold.
  *
- * head → revision, compaction, clock of the leases, sizes event revision, sub → what happened to a key, with its value
- * key key → its newest event; up to version 8 also if that deleted it lease id → seconds to live, deadline on the
- * clock, how many keys it has at most due deadline, id → the lease may be over then; if it was renewed, it has a later
- * deadline attached id, key → the key ends with the lease alarm member, kind → it is on rights → whether there are
- * users, their revision, the key that signs tokens user name → password, roles role name → permissions member id → a
- * learner that serves the store, and where gone key → the newest event in its `key` row deleted it usage → how many
- * leases there are, and the size of users and roles (since version 2) mark revision, sub → a large deletion
- * (`marks.ts`; since version 9) deleted key → its newest event, which deleted it; so reads of the present need not pass
- * over it (since version 9) install → how far the last install has come (`install.ts`); `banks.ts` says where its rows
- * are
+ *   head                    → revision, compaction, clock of the leases, sizes
+ *   event     revision, sub → what happened to a key, with its value
+ *   key       key           → its newest event; up to version 8 also if that deleted it
+ *   lease     id            → seconds to live, deadline on the clock, how many keys it has at most
+ *   due       deadline, id  → the lease may be over then; if it was renewed, it has a later deadline
+ *   attached  id, key       → the key ends with the lease
+ *   alarm     member, kind  → it is on
+ *   rights                  → whether there are users, their revision, the key that signs tokens
+ *   user      name          → password, roles
+ *   role      name          → permissions
+ *   member    id            → a learner that serves the store, and where
+ *   gone      key           → the newest event in its `key` row deleted it
+ *   usage                   → how many leases there are, and the size of users and roles (since version 2)
+ *
+ * Since version 9:
+ *
+ *   mark      revision, sub → a large deletion (`marks.ts`)
+ *   deleted   key           → its newest event, which deleted it; so reads of the present need not pass over it
+ *   trie      node, chunk   → a part of one of the other rows, whose key is too long for a disk (`trie.ts`)
+ *   install                 → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
@@ -34,13 +44,16 @@ export const KIND = {
   usage: 12,
   mark: 13,
   deleted: 14,
+  trie: 15,
   install: 64,
   /** The member that `MoveLeader` has named (since version 9). */
   leader: 65,
 } as const;
 
-/** Bytes of a client's key: the longest row that has one has nine more. */
-export const STORE_KEY_BYTES_MAX = KEY_BYTES_MAX - 9;
+/** Up to version 8, of a client's key and of the bounds of a permission: the longest row with a key has nine more. */
+export const PLAIN_KEY_BYTES_MAX = KEY_BYTES_MAX - 9;
+/** Of the name of a user or role. Every request and token of a user has its name. */
+export const NAME_BYTES_MAX = PLAIN_KEY_BYTES_MAX;
 
 /** Where an event stands: its revision, and its place among the events of that revision. */
 export interface Place {

@@ -7,7 +7,7 @@ import { User } from '../wire/gen-store/etcd/auth.ts';
 import type { Role } from '../wire/gen-store/etcd/auth.ts';
 import { Refusal } from './errors.ts';
 import { readRights, roleOf, ROOT, userOf, writeRights } from './rights.ts';
-import { STORE_KEY_BYTES_MAX } from './rows.ts';
+import { NAME_BYTES_MAX } from './rows.ts';
 import type { Steps } from './steps.ts';
 import { byBytes, deleteUsersAndRoles, GRANTS_MAX, namesOf, putRole, putUser } from './users.ts';
 
@@ -87,6 +87,6 @@ function* keepRights(idle: WritableRows, live: ReadableRows): Steps<void> {
 function nameOf({ name }: Role | User, kind: 'role' | 'user'): string {
   if (name.length === 0) throw new Refusal(`${kind} name is empty`);
   const text = decodeText(name);
-  if (encodeText(text).length > STORE_KEY_BYTES_MAX) throw new Refusal('request is too large');
+  if (encodeText(text).length > NAME_BYTES_MAX) throw new Refusal('request is too large');
   return text;
 }

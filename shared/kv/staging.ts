@@ -6,7 +6,7 @@ import type { SnapshotLease } from '../wire/gen-store/synod/store/v1/snapshot.ts
 import { Refusal } from './errors.ts';
 import { leaseOf, TTL_MAX } from './leases.ts';
 import { weightOf } from './long-keys.ts';
-import { PRESENT, rowKeys, STORE_KEY_BYTES_MAX, writeEvent, writeKey, writeLease } from './rows.ts';
+import { PRESENT, rowKeys, writeEvent, writeKey, writeLease } from './rows.ts';
 import type { KeyState } from './rows.ts';
 import type { Recorded } from './snapshot.ts';
 import { stageRole, stageUser } from './staged-rights.ts';
@@ -43,7 +43,6 @@ export function stage(idle: WritableRows, tally: Tally, record: Recorded | undef
 function stageKey(idle: WritableRows, tally: Tally, kv: KeyValue): void {
   const { key, value, lease, createRevision, modRevision, version } = kv;
   if (key.length === 0) throw new Refusal('key is not provided');
-  if (key.length > STORE_KEY_BYTES_MAX) throw new Refusal('request is too large');
   const isCounted = (number: bigint): boolean => number >= 1n && number <= LIMITS.firstRevisionMax;
   if (![createRevision, modRevision, version].every(isCounted) || createRevision > modRevision)
     throw new Refusal('a revision or version of the install is out of range');

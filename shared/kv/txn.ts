@@ -24,11 +24,11 @@ import { countOps } from './checks.ts';
 import type { Extents } from './deletions.ts';
 import { Refusal } from './errors.ts';
 import { leaseOf, reserveKeys } from './leases.ts';
+import { requireStorable } from './long-keys.ts';
 import { Extent } from './marks.ts';
 import { range, revisionHeader } from './range.ts';
 import { boundsOf, eachKey, find, keyValue, PAUSE_BYTES, stateOf, withValue } from './reading.ts';
 import type { AnswerRows, Bounds, Found, Readable } from './reading.ts';
-import { STORE_KEY_BYTES_MAX } from './rows.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import type { Writing } from './writing.ts';
@@ -79,7 +79,7 @@ export function* txn(
   // It keeps the whole log waiting, at every learner.
   const looked = answers.limited(rows, countOps(request));
   const branch = yield* choose(looked, now, request);
-  check(looked, now, branch);
+  check(looked, now, branch, changes.version);
   const response = yield* run(rows, now, branch, changes, yield* prepare(looked, branch, changes, answers));
   return { ...response, header: revisionHeader(changes.revision) };
 }
@@ -92,7 +92,7 @@ export function* readOnlyTxn(
   read: NonNullable<Plan['read']>,
 ): Steps<TxnResponse> {
   const branch = yield* choose(rows, now, request);
-  check(rows, now, branch);
+  check(rows, now, branch, Infinity);
   return yield* run(rows, now, branch, undefined, { read });
 }
 
@@ -107,7 +107,7 @@ function* prepare(looked: AnswerRows, branch: Branch, writing: Writing, answers:
 }
 
 export function* put(writing: Writing, request: PutRequest): Steps<PutResponse> {
-  checkPut(writing.rows, writing.head, request);
+  checkPut(writing.rows, writing.head, request, writing.version);
   if (request.lease !== 0n) yield* reserveKeys(writing, [request]);
   return putNow(writing, request);
 }
@@ -137,7 +137,7 @@ function* markRange(writing: Writing, bounds: Bounds, counted: Extent | undefine
     yield* eachKey(rows, head, bounds, revision, ({ key }) => {
       extent.add(head, key);
     });
-  writing.mark(extent);
+  writing.mark(extent, bounds);
   return extent.count;
 }
 
@@ -149,8 +149,9 @@ function putNow(writing: Writing, request: PutRequest): PutResponse {
   return { header: revisionHeader(writing.revision), prevKv: request.prevKv ? before : undefined };
 }
 
-function checkPut(rows: ReadableRows, now: Readable, { key, lease, ignoreValue, ignoreLease }: PutRequest): void {
-  if (key.length > STORE_KEY_BYTES_MAX) throw new Refusal('request is too large');
+function checkPut(rows: ReadableRows, now: Readable, request: PutRequest, version: number): void {
+  const { key, lease, ignoreValue, ignoreLease } = request;
+  requireStorable(version, key);
   if (lease !== 0n && leaseOf(rows, lease) === undefined) throw new Refusal('requested lease not found');
   if ((ignoreValue || ignoreLease) && stateOf(rows, now, key) === undefined) throw new Refusal('key not found');
 }
@@ -170,9 +171,9 @@ function opsOf({ ops, inner }: Branch): RequestOp[] {
   return [...ops, ...[...inner.values()].flatMap(opsOf)];
 }
 
-function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch): void {
+function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, version: number): void {
   for (const [at, { request }] of ops.entries()) {
-    if (request?.$case === 'requestPut') checkPut(rows, now, request.value);
+    if (request?.$case === 'requestPut') checkPut(rows, now, request.value, version);
     if (request?.$case === 'requestRange' && request.value.revision !== 0n) {
       const { revision: wanted } = request.value;
       if (wanted > now.revision) throw new Refusal('mvcc: required revision is a future revision');
@@ -180,7 +181,7 @@ function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch): void 
       if (wanted < now.compacted) throw new Refusal('mvcc: required revision has been compacted');
     }
     const within = inner.get(at);
-    if (within !== undefined) check(rows, now, within);
+    if (within !== undefined) check(rows, now, within, version);
   }
 }
 

@@ -15,10 +15,11 @@ import type {
   AuthUserRevokeRoleRequest,
 } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
+import { requireStorable } from './long-keys.ts';
 import { eachRow, isOpen } from './reading.ts';
 import type { AnswerRows } from './reading.ts';
 import { readRights, ROOT, roleOf, userOf, writeRights } from './rights.ts';
-import { KIND, rowKeys, STORE_KEY_BYTES_MAX } from './rows.ts';
+import { KIND, NAME_BYTES_MAX, rowKeys } from './rows.ts';
 import type { Steps } from './steps.ts';
 import { count, sizeOfRights } from './usage.ts';
 
@@ -93,12 +94,16 @@ export function deleteRole(rows: WritableRows, { role }: AuthRoleDeleteRequest):
   changed(rows);
 }
 
-export function grantPermission(rows: WritableRows, { name, perm }: AuthRoleGrantPermissionRequest): void {
+export function grantPermission(
+  rows: WritableRows,
+  { name, perm }: AuthRoleGrantPermissionRequest,
+  version: number,
+): void {
   if (perm === undefined) throw new Refusal('permission not given');
   const { key, rangeEnd } = perm;
   const isRange = rangeEnd.length === 0 || isOpen(rangeEnd) || compareBytes(key, rangeEnd) < 0;
   if (key.length === 0 || !isRange) throw new Refusal('invalid auth management');
-  if (Math.max(key.length, rangeEnd.length) > STORE_KEY_BYTES_MAX) throw new Refusal('request is too large');
+  for (const bound of [key, rangeEnd]) requireStorable(version, bound);
   const role = requireRole(rows, name);
   const others = role.keyPermission.filter((each) => !isSameRange(each, perm));
   if (others.length >= GRANTS_MAX) throw new Refusal('request is too large');
@@ -137,7 +142,7 @@ function isSameRange(a: KeyRange, b: KeyRange): boolean {
 }
 
 function requireShort(name: string): void {
-  if (new TextEncoder().encode(name).length > STORE_KEY_BYTES_MAX) throw new Refusal('request is too large');
+  if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) throw new Refusal('request is too large');
 }
 
 function requireUser(rows: ReadableRows, name: string): User {

@@ -81,10 +81,12 @@ export class Writing {
   }
 
   /**
-   * Deletes any number of keys by a mark (`marks.ts`): all that are within the extent, or those of them that hang on
-   * the lease.
+   * Deletes any number of keys by a mark (`marks.ts`): all that are within the range, or those of them that hang on
+   * the lease. `extent`: of these keys.
    */
-  mark({ bounds, count }: Extent, lease = 0n): void {
+  mark(extent: Extent, range: Bounds, lease = 0n): void {
+    const { count } = extent;
+    const bounds = extent.boundsIn(range);
     if (bounds === undefined) return;
     const mark = { ...this.#next(count), ...bounds, count, lease };
     this.rows.set(rowKeys.mark(mark), writeMark(mark));

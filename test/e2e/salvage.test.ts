@@ -140,6 +140,16 @@ test.each([
   expect([(await salvage()).skipped, (await saved()).slice(1)]).toEqual([[], ['b=new', 'c=old']]);
 });
 
+test('keys that are too long for one row are saved, unless they are deleted', async () => {
+  const long = new TestStore();
+  const [kept, deleted] = ['k'.repeat(5_000), 'k'.repeat(6_000)];
+  for (const key of [kept, deleted]) long.put(key, 'v');
+  long.delete(deleted);
+  rmSync(folder, { recursive: true });
+  await makeFolder(long);
+  expect([(await salvage()).skipped, (await saved()).slice(1)]).toEqual([[], [`${kept}=v`]]);
+});
+
 test('a sound store is saved whole, and its folder stays as it was', async () => {
   const before = readFileSync(join(folder, 'data.mdb'));
   const { code, said, skipped } = await salvage();

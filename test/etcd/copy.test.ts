@@ -120,18 +120,16 @@ test('roles, users and permissions that the store refuses are named, and everyth
   expect([code, JSON.parse(out.at(-1)!.replaceAll(long, 'LONG'))]).toMatchObject([
     1,
     {
-      keys: 1,
+      keys: 2,
       users: ['ann'],
       refused: [
         'role LONG: it has more than 1891 bytes',
-        'permission of role wide for LONG: it has more than 1891 bytes',
         'role LONG of user ann: there is no such role',
         'user LONG: it has more than 1891 bytes',
-        'key LONG: it has more than 1891 bytes',
       ],
     },
   ]);
-  expect([await typesOf('wide'), await rolesOf('ann')]).toEqual([[Type.WRITE], ['wide']]);
+  expect([await typesOf('wide'), await rolesOf('ann')]).toEqual([[Type.READ, Type.WRITE], ['wide']]);
 });
 
 test('the role root is copied', async () => {
@@ -143,6 +141,12 @@ test('a role with the most and longest permissions is copied', async () => {
   const permissions = Array.from({ length: 1_000 }, (_, i): [Type, string] => [Type.READ, String(i).padEnd(1_891)]);
   expect(await restore([role('large', ...permissions)])).toMatchObject({ code: 0 });
   expect(await typesOf('large')).toHaveLength(1_000);
+});
+
+test('a role whose permissions are longer than one request together is copied', async () => {
+  const permissions = ['a', 'b', 'c'].map((name): [Type, string] => [Type.READ, name.repeat(700_000)]);
+  expect(await restore([role('longer', ...permissions)])).toMatchObject({ code: 0 });
+  expect(await typesOf('longer')).toHaveLength(3);
 });
 
 test('whoever saves a snapshot of an etcd hears that synodctl does not restore it', async () => {

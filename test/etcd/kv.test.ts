@@ -523,7 +523,7 @@ describe('a whole store', () => {
 
   test('is restored with the largest value that it ever took', async () => {
     const [value, file] = [join(folder, 'value'), join(folder, 'snapshot')];
-    const largest = 1_570_805;
+    const largest = 1_572_853;
     writeFileSync(value, 'x'.repeat(largest + 1));
     expect((await kv('put', 'k', '--file', value)).err).toEqual([expect.stringContaining('request is too large')]);
     writeFileSync(value, 'x'.repeat(largest));

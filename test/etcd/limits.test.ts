@@ -4,7 +4,6 @@ import { connect, Socket } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/grpc/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
-import { lineOf } from '../../services/learner/etcd/lock.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { errorReader } from '../../shared/rpc/call-error.ts';
@@ -13,7 +12,6 @@ import { Http1Exchange } from '../../shared/rpc/http.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { STORE_KEY_BYTES_MAX } from '../../shared/kv/rows.ts';
 import { namesOf } from '../../shared/kv/users.ts';
 import { AuthService, KVService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -150,10 +148,4 @@ test('a question to a state machine with very many fields is refused, and a long
   expect(() => parseObject(encodeJson({ get: new Array(2_000).fill({}) }))).toThrow('too many fields');
   const command = { clear: '{",'.repeat(2_000) };
   expect(parseObject(encodeJson(command))).toEqual(command);
-});
-
-test('of the name of a lock or an election, no more is compared than a key can have', () => {
-  const { from, below } = lineOf(new Uint8Array(2_000_000));
-  expect([from.length, below.length]).toEqual([STORE_KEY_BYTES_MAX + 1, STORE_KEY_BYTES_MAX + 1]);
-  expect(lineOf(new Uint8Array(STORE_KEY_BYTES_MAX - 1)).from).toHaveLength(STORE_KEY_BYTES_MAX);
 });

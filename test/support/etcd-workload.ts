@@ -29,6 +29,9 @@ export type Step =
   | { readonly kind: 'watch'; readonly request: WatchCreateRequest }
   | { readonly kind: 'cancel'; readonly watchId: bigint };
 
+/** Around the length at which a key no longer fits into one row, and far above it. */
+const long = (bytes: number, end = ''): string => 'c'.repeat(bytes) + end;
+const LONG_KEYS = [long(1_899), long(1_900), long(1_900, 'a'), long(9_000, 'd')];
 const KEYS = ['a', 'a/b', 'b', 'b\0', 'c', 'd/1', 'd/2', 'ü', '\u{10000}', '\uffff', 'z'];
 const ENDS = ['', '', '', '\0', 'b', 'c', 'd0', 'z', 'a', '\xff'];
 const LEASES = [1n, 2n, 3n, 7_587_818_290_816_322_435n];
@@ -64,11 +67,12 @@ export class Workload {
 
   #key(): Uint8Array {
     // None at all, now and then.
-    return this.#prng.chance(0.02) ? new Uint8Array(0) : utf8(this.#prng.pick(KEYS));
+    if (this.#prng.chance(0.02)) return new Uint8Array(0);
+    return utf8(this.#prng.pick(this.#prng.chance(0.2) ? LONG_KEYS : KEYS));
   }
 
   #end(): Uint8Array {
-    const end = this.#prng.pick(ENDS);
+    const end = this.#prng.pick(this.#prng.chance(0.1) ? LONG_KEYS : ENDS);
     return end === '\xff' ? Uint8Array.of(0xff) : utf8(end);
   }
 

@@ -26,6 +26,7 @@ import { SECRET } from './secret.ts';
 
 /** All members run in the process of the test, which a busy machine may hold up for long. */
 const BUSY_MS = 300_000;
+const SEGMENT_BYTES = 256 * 1024;
 
 export const CLUSTER = 'test';
 export const CLIENT = Buffer.from('c1'.repeat(16), 'hex');
@@ -47,6 +48,7 @@ export class InProcessCluster {
   readonly #disks = new Map<number, MemoryDisk>();
   readonly #connections = new Map<string, Connection>();
   #id = CLUSTER;
+  #segmentBytes = SEGMENT_BYTES;
   readonly #faults: boolean;
   readonly #quorum: string;
   readonly #hostOf: HostOf;
@@ -72,15 +74,19 @@ export class InProcessCluster {
     acceptors = 3,
     quorum = 'majority',
     hostOf = () => '127.0.0.1',
+    segmentBytes = SEGMENT_BYTES,
   }: {
     id?: string;
     faults?: boolean;
     acceptors?: number;
     quorum?: string;
     hostOf?: HostOf;
+    /** Of the journals. A value must fit twice. */
+    segmentBytes?: number;
   } = {}): Promise<InProcessCluster> {
     const cluster = new InProcessCluster(faults, quorum, hostOf);
     cluster.#id = id;
+    cluster.#segmentBytes = segmentBytes;
     const ports = await freePorts(acceptors + 3);
     const addresses = (from: number, to: number): Map<number, string> =>
       new Map(ports.slice(from, to).map((port, i) => [i + 1, `127.0.0.1:${port}`]));
@@ -128,7 +134,7 @@ export class InProcessCluster {
     const disk = this.#disks.get(id)?.kill() ?? new MemoryDisk();
     this.#disks.set(id, Object.assign(disk, { freeBytes: () => Promise.resolve(this.freeBytes.get(id)) }));
     const config = acceptorSettings.parse({ ...this.#common('acceptors', id, ip), data: 'unused', ...settings });
-    const small = { 'journal.segment.bytes': 256 * 1024, 'journal.bytes.max': 16 * 1024 * 1024 };
+    const small = { 'journal.segment.bytes': this.#segmentBytes, 'journal.bytes.max': 64 * this.#segmentBytes };
     const acceptor = await startAcceptor({ ...config, ...small }, disk, {
       log: silentLog,
       onFatal: (reason, error) => this.fatals.push(`${reason} ${String(error)}`),

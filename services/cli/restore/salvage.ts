@@ -5,6 +5,7 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
+import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { Row } from '../../../shared/machine/state-machine.ts';
 import type { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import type { LogEntry } from '../../../shared/replica/head.ts';
@@ -17,6 +18,7 @@ import { readRights, ROOT } from '../../../shared/kv/rights.ts';
 import { idIn, KIND, readEvent, readKey, readMark, rowKeys } from '../../../shared/kv/rows.ts';
 import type { KeyState, Mark, Place } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { rowKeyOf } from '../../../shared/kv/trie.ts';
 import { showName } from '../../../shared/ops/text.ts';
 import { leaseText } from '../../../shared/ops/values.ts';
 import { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
@@ -56,7 +58,7 @@ export class Salvage {
   readonly #isUpper: boolean;
   /** By `textOf` the key. */
   readonly #traces = new Map<string, Traces>();
-  /** Intact rows by `textOf` their keys: head, rights, leases, users, roles, and the events that a lookup misses. */
+  /** Intact rows by `textOf` their keys: head, rights, leases, users, roles, the trie, and the events that a lookup misses. */
   readonly #kept = new Map<string, Uint8Array>();
   readonly #view = { get: (key: Uint8Array) => this.#kept.get(textOf(key)), range: () => [] };
   /** They are kept twice as well: in rows of their own, and in the head while they matter. */
@@ -78,6 +80,7 @@ export class Salvage {
       if (isSound) this.#addSound(key, row.value);
       else this.#addDamaged(key);
     }
+    this.#addLongKeys();
     this.isWhole = found.equals(sum);
     const { revision, marks } = readHead(this.#view);
     this.#marks = [...marks, ...[...this.#keptOf(KIND.mark)].map(({ value }) => readMark(value))];
@@ -101,6 +104,19 @@ export class Salvage {
       this.#lastEvent = Math.max(this.#lastEvent, revision);
       if (this.#lookUp(key) === undefined) this.#kept.set(textOf(key), value);
     } else if (kind !== KIND.due && kind !== KIND.attached) this.#kept.set(textOf(key), value);
+  }
+
+  /** Their rows do not have their whole names, but their events do. */
+  #addLongKeys(): void {
+    for (const [text, traces] of this.#traces) {
+      if (text.length < KEY_BYTES_MAX) continue;
+      const [present, deleted] = [rowKeys.key, rowKeys.deleted].map((of) =>
+        this.#view.get(rowKeyOf(of(bytesOf(text)))),
+      );
+      const row = present ?? deleted;
+      if (row !== undefined) traces.state = readKey(row);
+      if (deleted !== undefined) traces.isGone = true;
+    }
   }
 
   #addDamaged(key: Uint8Array): void {

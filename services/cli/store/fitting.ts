@@ -3,7 +3,7 @@ import { idKey } from '../../../shared/base/id-key.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { nameOf } from '../../../shared/client/store/keys.ts';
 import { ROOT } from '../../../shared/kv/rights.ts';
-import { STORE_KEY_BYTES_MAX } from '../../../shared/kv/rows.ts';
+import { NAME_BYTES_MAX } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { GRANTS_MAX } from '../../../shared/kv/users.ts';
 import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
@@ -13,7 +13,7 @@ import { showKey } from './shown.ts';
 
 /** Of a key with its value, as in an etcd with its default settings. */
 const KEY_VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
-const LONG = `it has more than ${STORE_KEY_BYTES_MAX} bytes`;
+const LONG = `it has more than ${NAME_BYTES_MAX} bytes`;
 
 export class Fitting {
   /** `bytes`: of keys and values. `ended`: keys that are left out because their leases have ended. */
@@ -44,7 +44,6 @@ export class Fitting {
   #takesKey({ key, value, lease }: KeyValue): boolean {
     const bytes = key.length + value.length;
     if (lease !== 0n && !this.#leases.has(idKey(lease))) this.counts.ended++;
-    else if (key.length > STORE_KEY_BYTES_MAX) this.refused.push(`key ${showKey(key)}: ${LONG}`);
     else if (bytes > KEY_VALUE_BYTES_MAX) this.refused.push(`key ${showKey(key)}: its value is too large`);
     else {
       this.counts.keys++;
@@ -61,7 +60,6 @@ export class Fitting {
     const keyPermission = this.#grants(
       joined(role.keyPermission),
       ({ key }) => `permission of role ${name} for ${showKey(key)}`,
-      ({ key, rangeEnd }) => (Math.max(key.length, rangeEnd.length) > STORE_KEY_BYTES_MAX ? LONG : undefined),
     );
     return { $case: 'role', value: { ...role, keyPermission } };
   }
@@ -77,14 +75,14 @@ export class Fitting {
   }
 
   #takesName(kind: 'role' | 'user', name: Uint8Array): boolean {
-    if (name.length > STORE_KEY_BYTES_MAX) this.refused.push(`${kind} ${decodeText(name)}: ${LONG}`);
-    return name.length <= STORE_KEY_BYTES_MAX;
+    if (name.length > NAME_BYTES_MAX) this.refused.push(`${kind} ${decodeText(name)}: ${LONG}`);
+    return name.length <= NAME_BYTES_MAX;
   }
 
-  #grants<T>(all: readonly T[], show: (each: T) => string, whyNot: (each: T) => string | undefined): T[] {
+  #grants<T>(all: readonly T[], show: (each: T) => string, whyNot?: (each: T) => string | undefined): T[] {
     const taken: T[] = [];
     for (const each of all) {
-      const why = taken.length === GRANTS_MAX ? `${String(GRANTS_MAX)} are the limit` : whyNot(each);
+      const why = taken.length === GRANTS_MAX ? `${String(GRANTS_MAX)} are the limit` : whyNot?.(each);
       if (why === undefined) taken.push(each);
       else this.refused.push(`${show(each)}: ${why}`);
     }

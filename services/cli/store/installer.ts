@@ -11,8 +11,6 @@ import type { Target } from './target.ts';
 const PART_BYTES = 1024 * 1024;
 /** What a record, a permission or a role of a user counts at least, so that a part has no more fields than a request may have. */
 const ITEM_BYTES = 512;
-/** Permissions of a role, or roles of a user, in one record: all of them might not fit into a part. */
-const GRANTS_AT_ONCE = 200;
 /** How long a step is sent again, through an election or a restart. Milliseconds. */
 const PATIENCE_MS = 60_000;
 
@@ -86,19 +84,34 @@ export class Installer implements Target {
 
 function piecesOf(record: Recorded): Recorded[] {
   if (record.$case === 'role')
-    return sliced(record.value.keyPermission).map((keyPermission) => ({
-      $case: 'role',
-      value: { ...record.value, keyPermission },
-    }));
+    return sliced(record.value.keyPermission, ({ key, rangeEnd }) => key.length + rangeEnd.length).map(
+      (keyPermission) => ({
+        $case: 'role',
+        value: { ...record.value, keyPermission },
+      }),
+    );
   if (record.$case === 'user')
-    return sliced(record.value.roles).map((roles) => ({ $case: 'user', value: { ...record.value, roles } }));
+    return sliced(record.value.roles, (role) => Buffer.byteLength(role)).map((roles) => ({
+      $case: 'user',
+      value: { ...record.value, roles },
+    }));
   return [record];
 }
 
-/** At least one slice. */
-function sliced<T>(all: readonly T[]): T[][] {
-  const length = Math.max(1, Math.ceil(all.length / GRANTS_AT_ONCE));
-  return Array.from({ length }, (_, at) => all.slice(at * GRANTS_AT_ONCE, (at + 1) * GRANTS_AT_ONCE));
+/** At least one slice, each of which fits into a part. */
+function sliced<T>(all: readonly T[], bytesOf: (each: T) => number): T[][] {
+  const slices: T[][] = [[]];
+  let bytes = 0;
+  for (const each of all) {
+    const weight = Math.max(ITEM_BYTES, bytesOf(each));
+    if (bytes > 0 && bytes + weight > PART_BYTES) {
+      slices.push([]);
+      bytes = 0;
+    }
+    slices.at(-1)?.push(each);
+    bytes += weight;
+  }
+  return slices;
 }
 
 function weightOf(record: Recorded): number {

@@ -12,7 +12,7 @@ import { Stores, explained } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
-/** A key has up to 1,891 bytes, and a byte takes up to 4 characters. */
+/** The console names keys of up to 2,000 bytes; a byte takes up to 4 characters. */
 const part = z.string().max(8_000);
 const key = part.min(1);
 const revision = z.int().min(0);

@@ -6,6 +6,7 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
+import { placesOf } from '../../../shared/kv/long-keys.ts';
 import { marksOf } from '../../../shared/kv/marks.ts';
 import { isPlainGet, isSorted, revisionHeader, select, withoutValue } from '../../../shared/kv/range.ts';
 import { eventAt, Pace, stateOf, withValue } from '../../../shared/kv/reading.ts';
@@ -107,7 +108,7 @@ export class Answer {
     const summary = yield* walk((found) => {
       count++;
       length += encodedLength(found);
-      if (isInMemory || this.#keysLeft-- > 0) kept.push(found);
+      if (isInMemory || (this.#keysLeft -= placesOf(found.key)) >= 0) kept.push(found);
     });
     const hasAll = kept.length === count;
     if (hasAll && length <= this.#bytesLeft) {

@@ -42,11 +42,8 @@ const IN_FLIGHT_MAX = 8;
 /** Work that an ordinary command has to spare for all its clients, and that of a command of costly requests. */
 const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
-/**
- * Of one request. As in etcd, but for what its command holds beside it: numbers that grow, and the name of a user. So
- * whoever restores a backup can put again what somebody else once put.
- */
-const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
+/** Of one request, without the name of its user. As in etcd, where a header of some bytes counts, too. */
+const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
 /** Each operation adds to the work of its command, so it takes the room of at least so many bytes there. */
 const OP_BYTES = 1024;
 /** The field `requests` of a command, with its length before the bytes. */

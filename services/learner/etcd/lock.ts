@@ -8,7 +8,6 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { requireKey } from '../../../shared/kv/checks.ts';
 import { range } from '../../../shared/kv/range.ts';
 import { boundsOf, find } from '../../../shared/kv/reading.ts';
-import { STORE_KEY_BYTES_MAX } from '../../../shared/kv/rows.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -43,10 +42,8 @@ export interface Ticket {
 
 /** All keys of a lock or an election: those that begin with `name/`. */
 export function lineOf(name: Uint8Array): { readonly from: Uint8Array; readonly below: Uint8Array } {
-  // A name may have megabytes. No key fits into a line with this much of it, so the rest makes no difference.
-  const cut = name.subarray(0, STORE_KEY_BYTES_MAX);
   // The character after the slash.
-  return { from: Buffer.concat([cut, Buffer.from('/')]), below: Buffer.concat([cut, Buffer.from('0')]) };
+  return { from: Buffer.concat([name, Buffer.from('/')]), below: Buffer.concat([name, Buffer.from('0')]) };
 }
 
 /** Joins the line; the same lease gets the same key again. */

@@ -16,7 +16,6 @@ import { PREVIOUS_BYTES_MAX } from '../../../shared/kv/deletions.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { boundsOf, eventAt, keyValue } from '../../../shared/kv/reading.ts';
-import { STORE_KEY_BYTES_MAX } from '../../../shared/kv/rows.ts';
 import type { Event } from '../../../shared/kv/rows.ts';
 import { orEncoded } from '../../../shared/wire/encoded.ts';
 import { Event_EventType } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -236,7 +235,8 @@ class WatchStream {
     const noDeletes = request.filters.includes(Filter.NODELETE);
     const { from, below } = boundsOf(request.key.length === 0 ? Uint8Array.of(0) : request.key, request.rangeEnd);
     return {
-      bounds: { from: kept(from), below: below === undefined ? undefined : kept(below) },
+      // Copies, because the bytes are part of the request.
+      bounds: { from: copyOf(from), below: below === undefined ? undefined : copyOf(below) },
       readsPrevious: prevKv,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
       take: (events, revision, rows, isPart) => {
@@ -398,15 +398,7 @@ class WatchStream {
 }
 
 function bytesOf({ key, rangeEnd }: WatchCreateRequest): number {
-  return WATCH_BYTES + 2 * BOUND_COPIES * Math.min(Math.max(key.length, rangeEnd.length), STORE_KEY_BYTES_MAX);
-}
-
-/**
- * A copy, because the bytes are part of the request. Keys have a greatest length, so what follows it makes no
- * difference.
- */
-function kept(bound: Uint8Array): Uint8Array {
-  return copyOf(bound.subarray(0, STORE_KEY_BYTES_MAX + 1));
+  return WATCH_BYTES + 2 * BOUND_COPIES * Math.max(key.length, rangeEnd.length);
 }
 
 /** With the code before it, as clients know it. */

@@ -40,6 +40,9 @@ export interface ProposeDemand {
 /** Bytes of a payload: the limit for a value, less its envelope. */
 export const PAYLOAD_BYTES_MAX = LIMITS.valueBytesMax - 64 * 1024;
 
+/** The command of a store holds a request of that size, and takes most of the envelope for what it has beside it. */
+const STORE_COMMAND_BYTES_MAX = LIMITS.valueBytesMax - 16 * 1024;
+
 export function readProposeRequest(m: ProposeRequest): ProposeDemand {
   const protocol = readProtocol(m.protocol);
   const client = m.client.length === 0 ? undefined : clientId(m.client, 'client');
@@ -117,11 +120,15 @@ export interface ProposalsDemand {
   readonly progress: boolean;
 }
 
-export function readProposals(m: Proposals): ProposalsDemand {
+export function readProposals(m: Proposals, log: string): ProposalsDemand {
   if (m.payloads.length === 0) refuse('proposals.payloads is empty: at least one value is needed');
   const acknowledged = whole(m.acknowledged, 'proposals.acknowledged');
   const firstSequence = readSequence(m.firstSequence, m.payloads.length, acknowledged);
-  for (const payload of m.payloads) readPayload(payload);
+  for (const payload of m.payloads) {
+    const isLargeCommand =
+      payload.length > PAYLOAD_BYTES_MAX && payload.length <= STORE_COMMAND_BYTES_MAX && isStoreLog(log);
+    if (!isLargeCommand) readPayload(payload);
+  }
   return { firstSequence, payloads: m.payloads, acknowledged, retry: m.retry, progress: m.progress };
 }
 

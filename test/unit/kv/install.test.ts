@@ -136,7 +136,6 @@ test.each<[string, (id: bigint) => unknown]>([
   ['a part of the install is missing', (id) => publish(id, 2)],
   ['a key twice', (id) => part(id, 1, [key('a')])],
   ['key is not provided', (id) => part(id, 1, [key('')])],
-  ['too large', (id) => part(id, 1, [key('k'.repeat(2_000))])],
   ['out of range', (id) => part(id, 1, [key('b', { version: 0n })])],
   ['out of range', (id) => part(id, 1, [key('b', { modRevision: 2n ** 53n })])],
   ['lease not found', (id) => part(id, 1, [key('b', { lease: 7n })])],

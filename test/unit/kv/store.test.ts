@@ -402,8 +402,8 @@ describe('what clients can send', () => {
     expect(store.put('a', '1').revision).toBe(2n);
   });
 
-  test('keys and names that are too long for a row are refused, and the log goes on', () => {
-    const store = new TestStore();
+  test('up to version 8, keys and names that are too long for a row are refused, and the log goes on', () => {
+    const store = new TestStore({ version: 8 });
     const long = 'x'.repeat(1_892);
     expect(() => store.put(long, '1')).toThrow('request is too large');
     expect(() => store.txn({ success: [putOp('a', '1'), putOp(long, '1')] })).toThrow('request is too large');

@@ -25,7 +25,7 @@ const client = new Uint8Array(16).fill(0xab);
 const propose = (m: Partial<ProposeRequest>) => (): unknown =>
   readProposeRequest(messageOf(ProposeRequest, { log: 'a', payload, ...m }));
 const proposals = (m: Partial<Proposals>) => (): unknown =>
-  readProposals(messageOf(Proposals, { firstSequence: 1, payloads: [payload], ...m }));
+  readProposals(messageOf(Proposals, { firstSequence: 1, payloads: [payload], ...m }), 'x');
 const hello = (m: Partial<ProposeStreamHello>) => (): unknown =>
   readProposeStreamHello(messageOf(ProposeStreamHello, { log: 'a', ...m }));
 
