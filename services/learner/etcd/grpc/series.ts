@@ -4,6 +4,7 @@
  */
 import { LATENCY_BUCKETS } from '../../../../shared/process/telemetry/metrics.ts';
 import type { CallCounts, MethodCounts, MethodKind } from '../../../../shared/rpc/call-counts.ts';
+import { dbSizeOf } from '../maintenance.ts';
 import type { StoreStatus } from '../maintenance.ts';
 import type { ServedStore } from '../served-store.ts';
 import type { Metrics } from './pages.ts';
@@ -44,7 +45,7 @@ function* ofStore(store: ServedStore, status: StoreStatus, hasLeader: boolean): 
   if (known === undefined || store.node.isStopped) return;
   const isLeader = hasLeader && status.leader() === store.identity.member;
   yield* gauge('etcd_server_is_leader', '1 at the member that Status names as the leader', Number(isLeader));
-  yield* gauge('etcd_mvcc_db_total_size_in_bytes', 'dbSize, as in Status', status.storeBytes());
+  yield* gauge('etcd_mvcc_db_total_size_in_bytes', 'dbSize, as in Status', dbSizeOf(known));
   yield* gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'dbSizeInUse, as in Status', known.bytes);
   yield* gauge('etcd_debugging_mvcc_current_revision', 'The revision of the store', known.revision);
   yield* gauge('etcd_debugging_mvcc_compact_revision', 'The revision of the last compaction', known.compacted);

@@ -160,9 +160,9 @@ export class StoreServer {
   }
 
   get #status(): StoreStatus {
-    const { node, storeBytes, others } = this.#ports;
+    const { node, others } = this.#ports;
     return {
-      storeBytes,
+      defragment: () => node.defragmenter.defragment(this.node.log, () => this.node.skipSlot()),
       applied: () => node.store.progress(this.node.log)?.next ?? 0,
       leader: () => this.#own.leaderAmong([this.#config.id, ...others()]),
       answering: () => this.#own.idsOf([this.#config.id, ...others()]),
