@@ -19,7 +19,7 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a watch whose caller is slow loses events (etcd 17529)',
-    find: "this.#set(watch, 'full');",
+    find: "  this.#set(watch, 'full');",
     replace: "watch.next = history.upTo + 1;\n      this.#set(watch, 'full');",
   },
   {
