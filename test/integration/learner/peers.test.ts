@@ -242,7 +242,7 @@ describe('a log that is damaged at every learner', () => {
 
   test('goes on at all once one starts on an empty folder, if its floor is 0', async () => {
     const { learners, reason } = await emptied(0);
-    expect(reason).toContain('log-stopped.md');
+    expect(reason).toContain('synodlogstopped');
     await until(() => learners.every(({ store }) => [...store.stopped()].length === 0));
     voteMany(710, cluster.acceptors, 'x', 700);
     await until(() => learners.every((each) => applied(each) === 710));

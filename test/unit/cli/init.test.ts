@@ -182,7 +182,7 @@ test('keeps its folder out of git, unless that has rules already', async () => {
 test('once finished, it says what acceptors with empty disks need', async () => {
   await init(...LISTS);
   mark({ isFinished: true });
-  expect((await ctl('init', '--dir', dir)).said).toMatch(/empty disks.*volumes.*restore.*new cluster.*operations\.md/);
+  expect((await ctl('init', '--dir', dir)).said).toMatch(/empty disks.*volumes.*restore.*new cluster.*backup\.md/);
 });
 
 test('without its record, it adopts the id of the settings and keeps the keys', async () => {

@@ -482,7 +482,11 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
         Uint8Array.of(8, 99),
         /slot 11 of log "x" holds an entry of kind 99.*newer version/,
       ],
-      ['bytes that are no entry', Uint8Array.of(8), /slot 11 of log "x" holds 1 bytes that are no entry.*log-stopped/],
+      [
+        'bytes that are no entry',
+        Uint8Array.of(8),
+        /slot 11 of log "x" holds 1 bytes that are no entry.*synodlogstopped/,
+      ],
     ])('at %s, and what stands below is kept', async (_, bytes, why) => {
       const stops: Stopped[] = [];
       onEvent(store, 'stopped', ({ stopped }) => stops.push(stopped));
