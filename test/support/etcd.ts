@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { eventually } from './cluster.ts';
-import { runOrThrow } from './interop.ts';
+import { runOrThrow } from './run-or-throw.ts';
 import type { Tools } from './examples.ts';
 
 /** Go fetches by itself the newer one that etcd wants, from this version on. */

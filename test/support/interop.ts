@@ -1,6 +1,5 @@
 /** What these tests share: a server for each transport, and programs that are built from pinned Go modules. */
 import { spawnSync } from 'node:child_process';
-import type { SpawnSyncOptions } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +7,7 @@ import type { TlsOptions } from 'node:tls';
 import type { Tools } from './examples.ts';
 import { until } from './until.ts';
 import { InteropServer } from './interop-server.ts';
+import { runOrThrow } from './run-or-throw.ts';
 
 /** Says what to install where one of these commands is missing. */
 export function tools(commands: readonly string[], packages: string): Tools {
@@ -75,9 +75,4 @@ export function buildGo(name: string, program: string): void {
     cwd: join(import.meta.dirname, '../interop/go'),
     env: { ...process.env, CGO_ENABLED: '0' },
   });
-}
-
-export function runOrThrow(command: string, args: readonly string[], options: SpawnSyncOptions = {}): void {
-  const { status, error, stderr } = spawnSync(command, args, { ...options, encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${command} ${args.join(' ')} failed: ${error?.message ?? stderr}`);
 }

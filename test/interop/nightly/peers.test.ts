@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { describeWith, pythonTools, run } from '../../support/examples.ts';
 import type { Tools } from '../../support/examples.ts';
-import { runOrThrow, Servers, tools, TRANSPORTS } from '../../support/interop.ts';
+import { Servers, tools, TRANSPORTS } from '../../support/interop.ts';
+import { runOrThrow } from '../../support/run-or-throw.ts';
 
 // Some of the programs are compiled first.
 jest.setTimeout(900_000);
