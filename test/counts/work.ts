@@ -4,10 +4,10 @@ import { Session } from 'node:inspector/promises';
 /** Whose work a file is, by the first pattern that fits. Node's own code, the tests and the disks in memory are nobody's. */
 const PARTS = {
   packages: /\/node_modules\//,
-  acceptor: /\/(services\/acceptor|shared\/(journal|(node|paxos)\/acceptor|node\/configurations))\//,
-  proposer: /\/(services|shared\/(node|paxos))\/proposer\//,
-  learner: /\/(services\/learner\/|shared\/(replica\/|store\/|client\/|node\/(learner|store)\/|paxos\/learner))/,
-  gRPC: /\/shared\/(grpc-server|platform\/grpc)\//,
+  acceptor: /\/(services\/acceptor|shared\/(journal|paxos\/acceptor))\//,
+  proposer: /\/(services|shared\/paxos)\/proposer\//,
+  learner: /\/(services\/learner\/|shared\/(replica\/|kv\/|paxos\/learner))/,
+  gRPC: /\/shared\/rpc\//,
   common: /\/shared\//,
 } as const;
 
@@ -15,7 +15,7 @@ export type Part = keyof typeof PARTS;
 
 export interface Work {
   readonly total: number;
-  /** The functions with the most, each as `1234 shared/kv/put.js put`. */
+  /** The functions with the most, each as `1234 shared/kv/writing.js put`. */
   readonly most: readonly string[];
 }
 
