@@ -11,7 +11,7 @@ export function dialled(): string[] {
       .map((path) => textOf(ROOT, path))
       .join('\n');
     const found = [
-      ...text.matchAll(/(?:new Member|unreachedBy|onnections\.(?:to|open))\(\s*'(acceptor|proposer|learner)'/g),
+      ...text.matchAll(/(?:new Member|objectionsAt)\(\s*'(acceptor|proposer|learner)'/g),
     ];
     return found.map(([, to = '']) => `${role} → ${to}`);
   });

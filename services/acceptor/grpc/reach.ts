@@ -25,7 +25,7 @@ export async function objectionsTo(
   host: MemberPorts,
   timeoutMs = ANSWER_MS,
 ): Promise<string[]> {
-  const ask = async (role: Role): Promise<string[]> => {
+  const objectionsAt = async (role: Role): Promise<string[]> => {
     const [directory, { clock }] = [directories[role], host];
     if (directory === undefined) return [];
     for (const end = clock.now() + timeoutMs; !directory.isAsked && clock.now() < end;) await sleep(clock, 10);
@@ -40,7 +40,7 @@ export async function objectionsTo(
       for (const member of members) member.close();
     }
   };
-  return (await Promise.all([ask('proposer'), ask('learner')])).flat();
+  return (await Promise.all([objectionsAt('proposer'), objectionsAt('learner')])).flat();
 }
 
 function witnessOf(role: Role, { id, connection }: Member, host: MemberPorts, timeoutMs: number): Witness {
