@@ -6,11 +6,14 @@ import type { HostPort } from '../process/config/values.ts';
 import type { ConnectOptions } from './connection.ts';
 import type { CallHead } from './guard.ts';
 import type { ServeOptions } from './serve.ts';
+import type { Identities } from './tls/identity.ts';
 
 /** A role that serves; a client is no member. */
 export type MemberRole = Exclude<Role, 'client'>;
 
 export interface Membership {
+  /** Reads the cluster's own certificates. Undefined without TLS. */
+  readonly identities?: Identities;
   /** For connections to a member. Without `id`, every member of the role is right. */
   readonly towards: (
     role: MemberRole,

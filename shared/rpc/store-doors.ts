@@ -41,7 +41,11 @@ export class StoreDoors {
     this.#membership = membership;
     for (const name of ['etcd.listen', 'etcd.metrics.listen'] as const)
       for (const at of config[name] ?? []) this.#check(name, at);
-    this.#own = config['etcd.cert'] === undefined ? undefined : new StoreCertificates(config, log, onRenewed);
+    this.#requireMeant();
+    this.#own =
+      config['etcd.cert'] === undefined
+        ? undefined
+        : new StoreCertificates(config, membership.identities, log, onRenewed);
   }
 
   schemeAt({ scheme }: Pick<ListenUrl, 'scheme'>): 'http' | 'https' {
@@ -74,6 +78,18 @@ export class StoreDoors {
 
   get #hasMemberTls(): boolean {
     return this.#membership.pages !== undefined;
+  }
+
+  /** `etcd.insecure` may be set only for the pages of monitors. That must not open the stores unnoticed. */
+  #requireMeant(): void {
+    const { 'etcd.listen': stores = [], 'etcd.metrics.listen': pages = [] } = this.#config;
+    const isOpen = (at: ListenUrl): boolean => this.schemeAt(at) === 'http' && !isLoopback(at.host);
+    const unsaid = stores.find((at) => at.scheme === undefined && isOpen(at));
+    if (unsaid === undefined || !pages.some(isOpen)) return;
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `etcd.listen has ${hostPortText(unsaid)}, which etcd.insecure opens to everybody, as it does etcd.metrics.listen: write https:// before it, or http:// if that is meant`,
+    );
   }
 
   #check(setting: string, at: ListenUrl): void {

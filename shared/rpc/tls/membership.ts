@@ -55,7 +55,7 @@ export function usesTls(config: Partial<TlsConfig>): config is TlsConfig {
 
 export class TlsMembership implements Membership {
   readonly certificates: Certificates;
-  readonly #identities: Identities;
+  readonly identities: Identities;
   readonly #self: Header;
   readonly #mayBeAnybody: boolean;
   readonly #log: Log;
@@ -67,7 +67,7 @@ export class TlsMembership implements Membership {
   constructor(config: TlsConfig, { self, log, onRenewed }: { self: Header; log: Log; onRenewed: () => void }) {
     this.#self = self;
     this.#log = log;
-    this.#identities = new Identities(self.cluster, config['tls.id']);
+    this.identities = new Identities(self.cluster, config['tls.id']);
     this.#mayBeAnybody = config['tls.clients'] === 'anybody';
     this.certificates = new Certificates({
       files: {
@@ -149,7 +149,7 @@ export class TlsMembership implements Membership {
   }
 
   #known(socket: TLSSocket): Known {
-    const known = knownAt(socket, this.#identities);
+    const known = knownAt(socket, this.identities);
     if ('caller' in known && this.certificates.admits(socket)) return known;
     return 'unknown' in known ? known : { unknown: `its certificate, of ${known.caller.name}, is revoked` };
   }
@@ -196,7 +196,7 @@ export class TlsMembership implements Membership {
 
   #checkOwn({ subjectAltName }: X509Certificate): string | undefined {
     const { role, id } = this.#self;
-    const caller = this.#identities.read(subjectAltName);
+    const caller = this.identities.read(subjectAltName);
     if (typeof caller === 'string') return caller;
     if (caller.role === role && (caller.id ?? id) === id) return undefined;
     return `it is of ${caller.name}, and this is ${role} ${id}`;
@@ -208,7 +208,7 @@ export class TlsMembership implements Membership {
     role: MemberRole,
     id: number | undefined,
   ): Error | undefined {
-    const caller = this.#identities.read(subjectaltname);
+    const caller = this.identities.read(subjectaltname);
     if (typeof caller === 'string') return new Error(`the certificate of the other side names no member: ${caller}`);
     if (caller.role === role && (id === undefined || caller.id === undefined || caller.id === id)) return undefined;
     return new Error(`${role} ${id ?? ''} was expected, and the certificate of the other side is of ${caller.name}`);

@@ -1,6 +1,6 @@
 /**
  * The certificates that etcd's users already have, at the ports of stores. Whatever such a certificate says, its owner
- * is a client: never an operator or a member. Its common name is at most a user of the store.
+ * is at most a client: never an operator or a member. Its common name is at most a user of the store.
  */
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import type { Log } from '../../base/log.ts';
@@ -15,6 +15,7 @@ import { FULL_HANDSHAKES } from '../server/handshakes.ts';
 import { peerOf } from '../server/socket.ts';
 import { Certificates } from './certificates.ts';
 import { asAnchors, warnOfExpiry } from './chain.ts';
+import type { Identities } from './identity.ts';
 import { admitKnown, knownBy, SHOWED_NONE } from './membership.ts';
 import type { Known } from './membership.ts';
 
@@ -34,14 +35,16 @@ export interface StoreTlsConfig {
 
 export class StoreCertificates {
   readonly #config: StoreTlsConfig;
+  readonly #identities: Identities | undefined;
   readonly #log: Log;
   readonly #certificates: Certificates;
   readonly #stopWarning: () => void;
 
   /** Throws as `Certificates` does. */
-  constructor(config: StoreTlsConfig, log: Log, onRenewed: () => void) {
+  constructor(config: StoreTlsConfig, identities: Identities | undefined, log: Log, onRenewed: () => void) {
     const { 'etcd.cert': cert, 'etcd.key': key, 'etcd.ca': ca, 'etcd.crl': crl } = config;
     this.#config = config;
+    this.#identities = identities;
     this.#log = log;
     this.#certificates = new Certificates({
       files: { section: 'etcd', cert, key, ca, crl },
@@ -92,7 +95,10 @@ export class StoreCertificates {
 
   #known(socket: TLSSocket): Known {
     if (this.#config['etcd.ca'] === undefined) return { unknown: SHOWED_NONE };
-    const known = knownBy(socket, ({ subject }) => {
+    const known = knownBy(socket, ({ subject, subjectaltname }) => {
+      // `etcd.ca` may hold the cluster's own authority, whose readers must not become writers.
+      const own = this.#identities?.read(subjectaltname);
+      if (typeof own === 'object' && own.role === 'reader') return own;
       // Of several, Go takes the last.
       const user = [(subject as typeof subject | undefined)?.CN ?? ''].flat().at(-1) ?? '';
       if (user === '' || this.#config['etcd.clients'] === 'trusted') return ANONYMOUS;
