@@ -76,9 +76,14 @@ export function sweep(rows: WritableRows, head: Head, count: number): void {
  */
 function sweepMarks(rows: WritableRows, { compacted }: Head, count: number): boolean {
   const marks: Mark[] = [];
-  for (const mark of marksOf(rows, 0, compacted - 1)) if (marks.push(mark) === count) break;
+  let bytes = 0;
+  for (const mark of marksOf(rows, 0, compacted - 1)) {
+    marks.push(mark);
+    bytes += mark.from.length + mark.below.length;
+    if (marks.length === count || bytes >= BYTES_MAX) break;
+  }
   for (const mark of marks) rows.delete(rowKeys.mark(mark));
-  return marks.length < count;
+  return marks.length < count && bytes < BYTES_MAX;
 }
 
 function remove(rows: WritableRows, head: Head, event: Event | undefined): void {

@@ -74,3 +74,20 @@ test('a mark with long bounds spares the keys beside them, and too many such bou
   expect(store.range('.', '\0').kvs.map(({ value }) => text(value))).toEqual(['0', '4', '7']);
   expect(() => store.delete(keyOf(7), keyOf(8))).toThrow('too many requests');
 });
+
+test('a sweep takes only a few marks with long bounds into memory', () => {
+  const store = new TestStore();
+  const sweep = (): unknown => store.run({ $case: 'sweep', value: { events: 1_000 } });
+  for (let i = 0; i < 6; i++) {
+    store.put(huge('a'), '');
+    store.delete(huge('a'), `${huge('a')}/`);
+    while (!isSwept(store.head)) sweep();
+  }
+  store.put('short', '');
+  store.run({ $case: 'compaction', value: { revision: BigInt(store.head.revision), physical: false } });
+  expect(store.rows.count(KIND.mark)).toBe(6);
+  sweep();
+  expect(store.rows.count(KIND.mark)).toBe(1);
+  while (!isSwept(store.head)) sweep();
+  expect([store.rows.count(KIND.mark), store.rows.count(KIND.trie), store.head.bytes]).toEqual([0, 0, 5]);
+});
