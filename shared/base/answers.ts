@@ -2,6 +2,7 @@
  * A small request may have a large answer, and the server counts an answer only once it is made. So whoever makes
  * answers waits while their share is full (R14). A slow reader then slows others down, and loses nothing.
  */
+import { messageOf } from './errors.ts';
 import type { Budget } from './budget.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -32,12 +33,12 @@ export function whenAnswersFit({ answers, scheduler }: Answering, client: string
 
 /** The same for one answer. */
 export function answerWhenItFits<T>(ports: Answering, client: string, make: () => T): Promise<T> {
-  return new Promise((resolve, reject: (error: unknown) => void) => {
+  return new Promise((resolve, reject) => {
     whenAnswersFit(ports, client, () => {
       try {
         resolve(make());
       } catch (error) {
-        reject(error);
+        reject(error instanceof Error ? error : new Error(messageOf(error)));
       }
     });
   });

@@ -2,6 +2,7 @@
  * Shares the one thread of a process (R14). Work gets a slice of each tick of the event loop, so that sockets and timers are served
  * between slices. What does not fit waits in its lane, where clients are served round robin.
  */
+import { messageOf } from './errors.ts';
 import { FairQueue } from './fair-queue.ts';
 
 const LANES = ['member', 'client', 'background'] as const;
@@ -50,7 +51,7 @@ export class Scheduler {
 
   /** Does long work, step by step. Its first steps may be done before this returns. */
   run<T>(lane: Lane, client: string, steps: Steps<T>): Promise<T> {
-    return new Promise((resolve, reject: (error: unknown) => void) => {
+    return new Promise((resolve, reject) => {
       const goOn = (): void => {
         try {
           do {
@@ -59,7 +60,7 @@ export class Scheduler {
           } while (this.hasTime(lane));
           this.#lanes[lane].push(client, goOn);
         } catch (error) {
-          reject(error);
+          reject(error instanceof Error ? error : new Error(messageOf(error)));
         }
       };
       this.do(lane, client, goOn);

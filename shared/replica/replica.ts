@@ -411,7 +411,7 @@ export class Replica {
   *sessionsAtLeast(
     log: string,
     slot: number,
-  ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined> {
+  ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined, undefined> {
     yield* this.load(log);
     this.#saver.assertSound();
     const entry = this.#logs.get(log);

@@ -2,7 +2,7 @@
  * Goal: Trace.Follow is served as it says: events with their fields, refusals, a bound on followers, an end.
  * Method: the service of a role over real gRPC on loopback; a real cluster is followed in `test/e2e/synodctl`.
  */
-import { once, setMaxListeners } from 'node:events';
+import { setMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { followTrace, mergeTraces } from '../../shared/client/trace.ts';
 import { Connection } from '../../shared/rpc/connection.ts';

@@ -17,7 +17,7 @@ import type { Admission, ProposerEffect, ProposerOptions } from '../../shared/pa
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { acceptorLimits } from '../support/acceptor.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../services/acceptor/node.ts';
-import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
+import { decodeRecord } from '../../shared/wire/codec/record.ts';
 import { canonical, TIME_BEGIN, TIME_JUMP } from './canonical.ts';
 import type { Claim, Deed, Out, Outcome } from './deeds.ts';
 import { ModelJournal } from './journal.ts';

@@ -4,7 +4,7 @@ import type { Log } from '../../../shared/base/log.ts';
 import type { Reach } from '../../../shared/ops/reach.ts';
 import type { Recording } from '../../../shared/ops/trace/recording.ts';
 import type { Overview } from '../api/overview.ts';
-import type { Act, Feed, Query, Right, Role, Text } from '../api/protocol.ts';
+import type { Act, Feed, Query, Right, Role } from '../api/protocol.ts';
 
 /** The processes of a local cluster, which only their parent can hurt and bring back. */
 export interface Processes {

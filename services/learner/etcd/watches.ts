@@ -222,7 +222,8 @@ export class Watches {
         if (watch.state !== 'behind' || watch.next < history.from || watch.next > history.upTo) continue;
         if (creditBytes <= 0 && this.#ports.answers.isFull) {
           this.#tellListeners();
-          return whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#readOn(ANSWER_BYTES)));
+          whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#readOn(ANSWER_BYTES)));
+          return;
         }
         creditBytes -=
           this.#view((rows) => (this.#endIfCompacted(watch, rows) ? 0 : this.#give(watch, history, rows, true))) ?? 0;
@@ -291,8 +292,10 @@ export class Watches {
     for (const watch of this.#inParts) {
       // Not within the work that has queued it.
       yield;
-      if (!hasWaited && this.#ports.answers.isFull)
-        return whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#giveParts(true)));
+      if (!hasWaited && this.#ports.answers.isFull) {
+        whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#giveParts(true)));
+        return;
+      }
       hasWaited = false;
       while (watch.state === 'in parts') {
         this.#view((rows) => this.#givePart(watch, rows));

@@ -2,7 +2,6 @@
 import { answerWhenItFits } from '../../../shared/base/answers.ts';
 import type { Memory } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
-import { messageOf } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import type { Timing } from '../../../shared/base/timing.ts';

@@ -83,9 +83,11 @@ export class Defragmenter {
     const below = Math.ceil(progress.next / store.checkpointSlots) * store.checkpointSlots;
     await Promise.allSettled(Array.from({ length: below - progress.next }, skipSlot));
     // They go only once another learner has the same state on its disk.
-    for (const endsAt = clock.now() + timing.callMs; clock.now() < endsAt; await sleep(clock, timing.heartbeatMs)) {
+    const endsAt = clock.now() + timing.callMs;
+    while (clock.now() < endsAt) {
       retention.dropBelow(log, below);
       if ((store.progress(log)?.first ?? below) >= below) return;
+      await sleep(clock, timing.heartbeatMs);
     }
   }
 

@@ -399,8 +399,8 @@ export class LmdbRows implements Rows {
     this.#shrinking = undefined;
     // They hold no page of the new file.
     this.#snapshots.clear();
-    onReplaced?.();
     try {
+      onReplaced?.();
       shrinking.finish();
     } catch (error) {
       throw new SynodError(

@@ -241,7 +241,10 @@ export class Requests {
     const sent = call.reader.take();
     if (sent === undefined || !call.reader.isCompressed) return sent;
     const message = inflate(sent, this.#hub.limits.messageBytesMax);
-    if (!Buffer.isBuffer(message)) return void this.#refuse(call, message);
+    if (!Buffer.isBuffer(message)) {
+      this.#refuse(call, message);
+      return undefined;
+    }
     call.permit?.shrink(this.#bytesOf(call, sent.length) - message.length);
     return message;
   }

@@ -2,7 +2,6 @@
  * Goal: learners agree on their state, notice when they do not, and copy from one another what acceptors no longer have.
  * Method: real gRPC in one process; differences are planted in a store's digests; every wait is for a condition.
  */
-import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from '@jest/globals';

@@ -18,7 +18,6 @@ import type { Handlers, Method } from '../../../shared/rpc/methods.ts';
 import { PersistentStream } from '../../../shared/rpc/persistent-stream.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 import type { RunningServer, ServeOptions } from '../../../shared/rpc/serve.ts';
-import { errorOf } from '../../../shared/wire/status.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

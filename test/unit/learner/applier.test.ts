@@ -1,5 +1,5 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
-import { describe, expect, jest, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { Machines, RESULT_BYTES_MAX } from '../../../services/learner/serve/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';

@@ -1,6 +1,5 @@
 /** Goal: whoever reads a process's lines, or does not, the process goes on, and what was lost is counted. Method: a reader that takes what the test says. */
 import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -6,7 +6,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
-import { briefCopy } from '../../../shared/base/bytes.ts';
 import { Prng } from '../../support/prng.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { CounterCommand, CounterQuestion, CounterResult } from '../../../shared/machine/counters.ts';

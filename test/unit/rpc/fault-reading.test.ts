@@ -136,7 +136,7 @@ describe('a call that this process answers', () => {
     const listener = route.open(call as unknown as ServedCall);
     return {
       send: (message) => {
-        listener.onMessage(message);
+        void listener.onMessage(message);
       },
       isPaused: () => isPaused,
     };
@@ -178,7 +178,7 @@ describe('a call that this process answers', () => {
     const listener = route.open(call as unknown as ServedCall);
     // The first message names the caller, so the call is read on.
     expect(deeds).toEqual(['pause', 'resume']);
-    listener.onMessage(encodePeerHello(HEADER));
+    void listener.onMessage(encodePeerHello(HEADER));
     expect(deeds).toContain('stopping');
   });
 });

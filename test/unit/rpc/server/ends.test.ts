@@ -9,7 +9,7 @@ import { framed } from '../../../../shared/rpc/server/output.ts';
 import { RecentStreams } from '../../../../shared/rpc/server/recent-streams.ts';
 import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
 import type { FakeHub } from '../../../support/fake-caller.ts';
-import { call, frame, request, uint32 } from '../../../support/raw-client.ts';
+import { call, frame, uint32 } from '../../../support/raw-client.ts';
 
 /** The setting that a caller takes nothing of a new call until it says so. */
 const NOTHING = frame(FRAME.settings, 0, 0, Buffer.from([0, 4, 0, 0, 0, 0]));
