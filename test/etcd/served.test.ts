@@ -327,19 +327,9 @@ describe('a watch', () => {
     caller.close();
   });
 
-  test('on keys that are longer than any can be keeps no more than their beginnings', async () => {
-    const { watches } = store.node;
-    const add = watches.add.bind(watches);
-    let kept = 0;
-    watches.add = (watcher, from) => {
-      const { bounds } = watcher;
-      kept += bounds.from.buffer.byteLength + (bounds.below?.buffer.byteLength ?? 0);
-      add(watcher, from);
-    };
+  test('on long keys counts all their bytes in the memory of watches', async () => {
     await watch({ key: Buffer.alloc(1_000_000, 'a'), rangeEnd: Buffer.alloc(1_000_000, 'b') });
-    expect(kept).toBeLessThan(4_000);
-    // So much would fill the memory if there were as many as of others.
-    expect(store.served.ports.watchMemory.used).toBeGreaterThan(8_000);
+    expect(store.served.ports.watchMemory.used).toBeGreaterThan(2_000_000);
     for (const key of ['a', 'a'.repeat(1_800), 'b', 'ab', 'c']) await put(key);
     await until(() => client.watched.get('0')?.length === 3);
     expect(client.watched.get('0')).toMatchObject(['created', { kv: { key: 'b' } }, { kv: { key: 'ab' } }]);
@@ -511,12 +501,12 @@ describe('with users', () => {
     ]);
   });
 
-  test('a change whose caller has left is not proposed', async () => {
+  test('a put whose caller has left is not proposed', async () => {
     await put('l/1');
     await enable();
     const caller = { role: 'client', id: undefined, name: 'client root' } as const;
     const call = contextOf({ caller, cancelled: true });
-    const success = [{ request: { $case: 'requestDeleteRange', value: { key: utf8('l/1') } } } as const];
+    const success = [{ request: { $case: 'requestPut', value: { key: utf8('l/1') } } } as const];
     const changed = store.served.change(call, { $case: 'txn', value: TxnRequest.fromPartial({ success }) });
     await expect(changed).rejects.toMatchObject({ code: 'CANCELLED', outcome: 'none' });
     expect(store.node.head.revision).toBe(2);
