@@ -325,13 +325,16 @@ describe('on disk', () => {
     await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
     await first.close();
     const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
-    // As if the log were disputed. Only learner 2 has learner 1 among the others.
-    jest
-      .spyOn(MissingLogs.prototype, 'toCopy')
-      .mockImplementation((others) => (others?.includes(1) === true ? ['bad'] : []));
+    // As if the log had diverged at one learner: the first that looks.
+    const looked: unknown[] = [];
+    jest.spyOn(MissingLogs.prototype, 'toCopy').mockImplementation(function (this: unknown) {
+      if (looked.length === 0) looked.push(this);
+      return this === looked[0] ? ['bad'] : [];
+    });
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
-    expect(warned.mock.calls).toContainEqual([expect.stringMatching(/learner-2: copies: .*log "bad"/), 'SynodWarning']);
+    const warnings = warned.mock.calls.filter(([, type]) => String(type) === 'SynodWarning').join('\n');
+    expect(warnings.match(/learner-\d: copies: .*?log "bad"/g)).toHaveLength(1);
   });
 
   test('a start warns of logs that no learner has', async () => {
