@@ -35,14 +35,19 @@ export interface Standby {
   readonly isLost: boolean;
   /** Its disk was that of a member once, and can never be one again. */
   readonly wasReplaced: boolean;
+  /** In the acceptor's own words. */
+  readonly why: string;
 }
+
+const MEMBER_CHECK = 'member: ';
 
 /** By its failed checks, each as `name: why`. Until a cluster has run, empty acceptors only wait for init. */
 export function standbyOf(failed: readonly string[], hasRun: boolean): Standby | undefined {
   // Only an acceptor has this check. Other checks may quote what a standby has answered.
-  const code = codeInCheck(failed.find((check) => check.startsWith('member: ')) ?? '');
+  const why = failed.find((check) => check.startsWith(MEMBER_CHECK))?.slice(MEMBER_CHECK.length) ?? '';
+  const code = codeInCheck(why);
   const kind = hasRun && isRefusal(code, 'all-disks-empty') ? 'lost' : standbyKind(code);
-  return kind && { isLost: kind === 'lost', wasReplaced: isRefusal(code, 'replaced-disk') };
+  return kind && { isLost: kind === 'lost', wasReplaced: isRefusal(code, 'replaced-disk'), why };
 }
 
 /** The acceptors of the newest configuration, and their quorum system. */
@@ -60,7 +65,8 @@ export function decidersOf(ids: readonly number[], setting: string): Deciders {
 
 /** Why members refuse to run, or acceptors have lost their places. */
 export function refusals(members: readonly Launched[]): string[] {
-  const refused = [...new Set(members.flatMap(({ refusal }) => refusal ?? []))];
+  const causes = members.flatMap(({ refusal, standby }) => refusal ?? (standby?.isLost === true ? standby.why : []));
+  const refused = [...new Set(causes)];
   const lost = members.flatMap(({ name, standby }) => (standby?.isLost === true ? name : []));
   return lost.length === 0
     ? refused

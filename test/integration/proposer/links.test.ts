@@ -129,12 +129,14 @@ describe('peers', () => {
   ])('%s', async (_, isCut, leader) => {
     const [one, two] = [cluster.addressOf(1), cluster.addressOf(2)];
     const patient = { 'peer.silence.min': '3000ms', 'round.timeout': '30s' };
-    await cluster.startProposer(1, patient);
+    const first = await cluster.startProposer(1, patient);
     const second = await cluster.startProposer(2, {
       ...patient,
       proposers: `1=${isCut ? '127.0.0.1:9' : one},2=${two}`,
     });
     await until(() => second.node.machine.peers().some(({ alive }) => alive));
+    // An answer to a forward is lost while the leader's own stream is not up yet.
+    await until(() => first.links.peers.links().every(({ connected }) => connected));
     const log = ['a', 'b', 'c', 'd', 'e'].find((each) => firstLeader(each, [1, 2]) === 1)!;
     await cluster.openSession(2, log);
     await until(() => second.node.machine.leaderOf(log) === leader);
