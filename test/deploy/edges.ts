@@ -10,9 +10,7 @@ export function dialled(): string[] {
     const text = filesOf(ROOT, ['services'], (path) => path.startsWith(`services/${role}/`))
       .map((path) => textOf(ROOT, path))
       .join('\n');
-    const found = [
-      ...text.matchAll(/(?:new Member|objectionsAt)\(\s*'(acceptor|proposer|learner)'/g),
-    ];
+    const found = [...text.matchAll(/(?:new Member|objectionsAt)\(\s*'(acceptor|proposer|learner)'/g)];
     return found.map(([, to = '']) => `${role} → ${to}`);
   });
   return [...new Set(edges)].sort();

@@ -15,7 +15,18 @@ import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/accept
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
-import { accept, callAccept, cleanUp, CLUSTER, configOf, create, follow, proposer, start, to } from '../../support/grpc-acceptors.ts';
+import {
+  accept,
+  callAccept,
+  cleanUp,
+  CLUSTER,
+  configOf,
+  create,
+  follow,
+  proposer,
+  start,
+  to,
+} from '../../support/grpc-acceptors.ts';
 import type { Started, TestFollower } from '../../support/grpc-acceptors.ts';
 
 afterEach(cleanUp);

@@ -187,7 +187,9 @@ export class SimStore {
     return new Promise((resolve, reject) => {
       const stream = new MemoryStream<LeaseKeepAliveResponse, LeaseKeepAliveRequest>({ onReceived: resolve });
       this.#numbers.set(stream, number);
-      stream.onCancelled(() => reject(stream.error instanceof Error ? stream.error : new Error('the stream has ended')));
+      stream.onCancelled(() =>
+        reject(stream.error instanceof Error ? stream.error : new Error('the stream has ended')),
+      );
       stream.open(this.#handlers['leaseKeepAlive'] as BidiHandler<LeaseKeepAliveRequest, LeaseKeepAliveResponse>);
       stream.write(request);
       stream.close();

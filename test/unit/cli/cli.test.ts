@@ -47,7 +47,14 @@ import {
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../../support/fake-roles.ts';
+import {
+  BALLOT_TEXT,
+  FakeLog,
+  deadAddress,
+  fakeAcceptor,
+  fakeLearner,
+  fakeProposer,
+} from '../../support/fake-roles.ts';
 import type { FakeLearner, FakeProposer } from '../../support/fake-roles.ts';
 import { firstOf, nextOf } from '../../support/configurations.ts';
 import { IDENTITY as JOURNAL, open as openJournalOn } from '../journal/support.ts';

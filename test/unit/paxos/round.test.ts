@@ -7,7 +7,18 @@ import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
 import type { ProposerOptions } from '../../../shared/paxos/proposer/context.ts';
 import { bySize } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, NO_OP, ProposerRig, text } from './hearts.ts';
-import { accept, accepted, classic, LOG, owner, prepare, promised, rejected, vote, words } from '../../support/paxos.ts';
+import {
+  accept,
+  accepted,
+  classic,
+  LOG,
+  owner,
+  prepare,
+  promised,
+  rejected,
+  vote,
+  words,
+} from '../../support/paxos.ts';
 
 function decree(rig: ProposerRig, value: string, timeoutMs = 5_000): number {
   return rig.propose(value, { protocol: 'basic', timeoutMs });

@@ -20,7 +20,15 @@ import { call, frame, RawClient, request, uint32 } from '../../../support/raw-cl
 import { framesOf, ReferenceDecoder, Refused, requestOf } from '../../../support/http2-reference.ts';
 import type { Pair, ReadFrame } from '../../../support/http2-reference.ts';
 import { ECHO, ECHOES } from './routes.ts';
-import { Conversation, cut, damaged, named, randomBytes, RandomEncoder, randomRequest } from '../../../support/http2-traffic.ts';
+import {
+  Conversation,
+  cut,
+  damaged,
+  named,
+  randomBytes,
+  RandomEncoder,
+  randomRequest,
+} from '../../../support/http2-traffic.ts';
 import type { Answer } from '../../../support/http2-traffic.ts';
 import { Guard, throwLater } from '../../../../shared/rpc/guard.ts';
 import type { BidiHandler } from '../../../../shared/wire/calls.ts';
