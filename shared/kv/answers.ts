@@ -14,7 +14,8 @@ import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
 import { ATOMIC_VERSION, hasManyMarks, MARK_ABOVE } from './marks.ts';
 import { boundsOf, eachKey, sizeOfKey, stateOf } from './reading.ts';
-import type { AnswerRows, Bounds, Found } from './reading.ts';
+import type { AnswerRows, Found } from './reading.ts';
+import type { Bounds } from './rows.ts';
 import type { Steps } from './steps.ts';
 import type { Work } from './work.ts';
 

@@ -6,7 +6,7 @@ import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
 import { Extent, KEYS_MAX } from './marks.ts';
 import { boundsOf, eachKey, isWithin, overlap, sizeOfKey } from './reading.ts';
-import type { Bounds } from './reading.ts';
+import type { Bounds } from './rows.ts';
 import type { Steps } from './steps.ts';
 
 /**

@@ -7,8 +7,7 @@ import type { ReadableRows } from '../machine/state-machine.ts';
 import { readHead } from './head.ts';
 import { isBefore, markOver, placeAfter } from './marks.ts';
 import { eventAt, Pace, pageOfKeys } from './reading.ts';
-import type { Bounds } from './reading.ts';
-import type { Event, Mark } from './rows.ts';
+import type { Bounds, Event, Mark } from './rows.ts';
 
 const DELETED = { create: 0, version: 0, lease: 0n, size: 0, value: new Uint8Array(0) };
 

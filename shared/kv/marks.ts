@@ -11,9 +11,8 @@ import { after, joined } from '../base/bytes.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
-import type { Bounds } from './reading.ts';
 import { PLAIN_KEY_BYTES_MAX, readMark, rowKeys } from './rows.ts';
-import type { KeyState, Mark, Place } from './rows.ts';
+import type { Bounds, KeyState, Mark, Place } from './rows.ts';
 
 /**
  * From this version of commands on, every deletion has one revision, and deleted keys are kept apart from the others.

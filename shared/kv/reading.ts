@@ -7,7 +7,7 @@ import type { Head } from './head.ts';
 import { placesOf } from './long-keys.ts';
 import { markOver } from './marks.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
-import type { Event, KeyState, Place } from './rows.ts';
+import type { Bounds, Event, KeyState, Place } from './rows.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 
@@ -23,12 +23,6 @@ const KEY_BYTES = 64;
 
 /** What a reader needs of the head. The revisions from `compacted` to `revision` can be read. */
 export type Readable = Readonly<Pick<Head, 'revision' | 'compacted' | 'swept' | 'deletedAt' | 'markedAt' | 'marks'>>;
-
-/** The keys from `from` on, below `below`; undefined: to the last one. */
-export interface Bounds {
-  readonly from: Uint8Array;
-  readonly below: Uint8Array | undefined;
-}
 
 export interface Found {
   readonly key: Uint8Array;

@@ -55,6 +55,12 @@ export const PLAIN_KEY_BYTES_MAX = KEY_BYTES_MAX - 9;
 /** Of the name of a user or role. Every request and token of a user has its name. */
 export const NAME_BYTES_MAX = PLAIN_KEY_BYTES_MAX;
 
+/** The keys from `from` on, below `below`; undefined: to the last one. */
+export interface Bounds {
+  readonly from: Uint8Array;
+  readonly below: Uint8Array | undefined;
+}
+
 /** Where an event stands: its revision, and its place among the events of that revision. */
 export interface Place {
   readonly revision: number;

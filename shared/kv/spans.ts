@@ -5,7 +5,7 @@
 import { compareBytes } from '../base/batch.ts';
 import { joined, partOf } from '../base/bytes.ts';
 import { partitionPoint } from '../base/search.ts';
-import type { Bounds } from './reading.ts';
+import type { Bounds } from './rows.ts';
 
 export class Spans {
   /** `from` and `below` of each span, one after the other. */

@@ -8,9 +8,9 @@ import type { Head, Unsettled } from './head.ts';
 import { ATOMIC_VERSION, markOver } from './marks.ts';
 import type { Extent } from './marks.ts';
 import { eachKey, newestOf, stateOf, withValues } from './reading.ts';
-import type { Bounds, Found, Newest, Readable } from './reading.ts';
+import type { Found, Newest, Readable } from './reading.ts';
 import { PRESENT, rowKeys, writeEvent, writeKey, writeMark } from './rows.ts';
-import type { KeyState, Place } from './rows.ts';
+import type { Bounds, KeyState, Place } from './rows.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 

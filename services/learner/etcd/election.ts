@@ -2,8 +2,7 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { boundsOf, keyValue } from '../../../shared/kv/reading.ts';
-import type { Bounds } from '../../../shared/kv/reading.ts';
-import type { Event } from '../../../shared/kv/rows.ts';
+import type { Bounds, Event } from '../../../shared/kv/rows.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Call, Stream } from '../../../shared/wire/calls.ts';

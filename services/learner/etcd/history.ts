@@ -4,9 +4,8 @@ import { partitionPoint } from '../../../shared/base/search.ts';
 import type { Head } from '../../../shared/kv/head.ts';
 import { marksOf, placeAfter } from '../../../shared/kv/marks.ts';
 import { isWithin } from '../../../shared/kv/reading.ts';
-import type { Bounds } from '../../../shared/kv/reading.ts';
 import { placeIn, readEvent, rowKeys } from '../../../shared/kv/rows.ts';
-import type { Event, Mark, Place } from '../../../shared/kv/rows.ts';
+import type { Bounds, Event, Mark, Place } from '../../../shared/kv/rows.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 
 /** Of the events of one step. A revision is always read to its end. */

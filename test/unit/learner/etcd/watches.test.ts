@@ -7,7 +7,7 @@ import { Watches } from '../../../../services/learner/etcd/watches.ts';
 import type { Watcher } from '../../../../services/learner/etcd/watches.ts';
 import { Damage } from '../../../../shared/replica/damage.ts';
 import { boundsOf, isWithin } from '../../../../shared/kv/reading.ts';
-import type { Bounds } from '../../../../shared/kv/reading.ts';
+import type { Bounds } from '../../../../shared/kv/rows.ts';
 import { Prng } from '../../../support/prng.ts';
 import { budgetOf } from '../../../support/budget.ts';
 import { stepping } from '../../../support/stepping.ts';
