@@ -83,7 +83,8 @@ class FakeSocket extends Duplex {
       this.#waiting = undefined;
       this.#takenBytes += chunk.length;
       // The server uses its buffers again.
-      this.taken.push(Buffer.from(chunk));
+      // Not from Node's pool: a few bytes would keep 64 KiB of it, which tests of memory would blame on the server.
+      this.taken.push(Buffer.from(new Uint8Array(chunk).buffer));
       done();
     };
     if (this.isTaking) this.#waiting();
