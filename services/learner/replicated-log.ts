@@ -7,9 +7,9 @@ import { Backoff } from '../../shared/base/backoff.ts';
 import { copyOf } from '../../shared/base/bytes.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import { SESSION_OVER, shortened, SynodError } from '../../shared/base/errors.ts';
-import type { Code } from '../../shared/base/errors.ts';
 import { Fifo } from '../../shared/base/fifo.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { isTransient } from '../../shared/base/retry.ts';
 import { RoundTrip } from '../../shared/base/timing.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import { clientIdOf } from '../../shared/machine/client-id.ts';
@@ -149,16 +149,6 @@ export class ReplicatedLogs {
 
 /** The window of a stream: bytes of commands that are sent and not chosen yet. */
 const WINDOW_BYTES = 2 * LIMITS.messageBytesMax;
-
-/** After these, the same proposal may succeed later or elsewhere. */
-const TRANSIENT: ReadonlySet<Code> = new Set<Code>([
-  'UNAVAILABLE',
-  'RESOURCE_EXHAUSTED',
-  'DEADLINE_EXCEEDED',
-  'ABORTED',
-  'INTERNAL',
-  'CANCELLED',
-]);
 
 /** A command without an answer. */
 interface Pending {
@@ -428,7 +418,7 @@ class SessionLog {
     this.#failed = { proposer, at: this.#ports.clock.now() };
     this.#preferred = proposer + 1;
     this.#close();
-    this.#refusals = isWelcome || TRANSIENT.has(error.code) ? 0 : this.#refusals + 1;
+    this.#refusals = isWelcome || isTransient(error) ? 0 : this.#refusals + 1;
     if (this.#refusals < Math.max(1, this.#ports.proposers.reachable().length)) return this.#backOff();
     this.#refusals = 0;
     // Other settings or credentials are not the doing of the caller, who may try another learner.
@@ -463,7 +453,7 @@ class SessionLog {
     this.#trouble = error.message;
     pending.isInDoubt ||= error.outcome === 'unknown';
     this.#move(pending, 'unsent');
-    if (TRANSIENT.has(error.code)) return;
+    if (isTransient(error)) return;
     if (!SESSION_OVER.has(error.code)) return this.#fail(pending, error);
     this.#session.isOver = true;
     if (pending.isInDoubt) return this.#fail(pending, error);
