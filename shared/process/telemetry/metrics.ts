@@ -3,20 +3,17 @@
  *
  * Every series exists from the start, at zero, for all label values that are given: a rate over a series that appears
  * with its first event would miss that event. Labels have few values, never a key, a slot or a log's name.
+ *
+ * Events only change plain numbers, because prom-client's own metrics check and hash their labels each time.
  */
 import { assert } from '../../base/assert.ts';
-import {
-  Counter as PromCounter,
-  Gauge as PromGauge,
-  Histogram as PromHistogram,
-  Registry,
-  collectDefaultMetrics,
-} from 'prom-client';
+import { Registry, collectDefaultMetrics } from 'prom-client';
+import type { Metric } from 'prom-client';
 import { TIMER_MS_MAX } from '../clock.ts';
 import { linesDropped } from './output.ts';
+import { Series } from './series.ts';
+import type { LabelValues, Sample } from './series.ts';
 
-/** For each label the values it will ever have. */
-export type LabelValues = Readonly<Record<string, readonly string[]>>;
 export type Labels<L extends LabelValues> = { readonly [K in keyof L]: L[K][number] };
 
 type Reads = Readonly<Record<string, () => number>>;
@@ -30,7 +27,6 @@ export interface Gauge<L extends LabelValues> {
 }
 
 export interface Histogram<L extends LabelValues> {
-  /** On hot paths once per batch: an observation costs about 300 ns. */
   observe(labels: Labels<L>, value: number): void;
 }
 
@@ -66,11 +62,11 @@ export class Metrics {
   }
 
   counter<const L extends LabelValues>(name: string, help: string, labels: L): Counter<L> {
-    const inner = new PromCounter({ name, help, labelNames: Object.keys(labels), registers: [this.#registry] });
-    for (const each of combinations(labels)) inner.inc(each, 0);
+    const series = new Series(labels);
+    this.#register('counter', name, help, () => series.cells);
     return {
       inc: (of, by = 1) => {
-        inner.inc(of, by);
+        series.cellOf(of).value += by;
       },
     };
   }
@@ -82,39 +78,26 @@ export class Metrics {
     labels: L,
     read: () => Iterable<readonly [of: Labels<L>, count: number]>,
   ): void {
-    const inner: PromCounter = new PromCounter({
-      name,
-      help,
-      labelNames: Object.keys(labels),
-      registers: [this.#registry],
-      collect: () => {
-        inner.reset();
-        for (const each of combinations(labels)) inner.inc(each, 0);
-        for (const [of, count] of read()) inner.inc(of, count);
-      },
+    this.#register('counter', name, help, () => {
+      const series = new Series(labels);
+      for (const [of, count] of read()) series.cellOf(of).value += count;
+      return series.cells;
     });
   }
 
   gauge<const L extends LabelValues>(name: string, help: string, labels: L): Gauge<L> {
-    const inner = new PromGauge({ name, help, labelNames: Object.keys(labels), registers: [this.#registry] });
-    for (const each of combinations(labels)) inner.set(each, 0);
+    const series = new Series(labels);
+    this.#register('gauge', name, help, () => series.cells);
     return {
       set: (of, value) => {
-        inner.set(of, value);
+        series.cellOf(of).value = value;
       },
     };
   }
 
   /** A gauge that is asked for its value when it is scraped. */
   gaugeOf(name: string, help: string, read: () => number | Promise<number>): void {
-    const inner: PromGauge = new PromGauge({
-      name,
-      help,
-      registers: [this.#registry],
-      collect: async () => {
-        inner.set(await read());
-      },
-    });
+    this.#register('gauge', name, help, async () => [{ labels: {}, value: await read() }]);
   }
 
   /** Such gauges by their names without `synod_ROLE_`, each with its help. */
@@ -127,17 +110,12 @@ export class Metrics {
    * change.
    */
   gaugesOf(name: string, help: string, label: string, reads: Reads | (() => Reads)): void {
-    const inner: PromGauge = new PromGauge({
-      name,
-      help,
-      labelNames: [label],
-      registers: [this.#registry],
-      collect: () => {
-        inner.reset();
-        for (const [value, read] of Object.entries(typeof reads === 'function' ? reads() : reads))
-          inner.set({ [label]: value }, read());
-      },
-    });
+    this.#register('gauge', name, help, () =>
+      Object.entries(typeof reads === 'function' ? reads() : reads).map(([value, read]) => ({
+        labels: { [label]: value },
+        value: read(),
+      })),
+    );
   }
 
   histogram<const L extends LabelValues>(
@@ -146,19 +124,15 @@ export class Metrics {
     labels: L,
     buckets = LATENCY_BUCKETS,
   ): Histogram<L> {
-    const inner = new PromHistogram({
-      name,
-      help,
-      labelNames: Object.keys(labels),
-      buckets: [...buckets],
-      registers: [this.#registry],
-    });
-    for (const each of combinations(labels)) inner.zero(each);
-    return {
-      observe: (of, value) => {
-        inner.observe(of, value);
-      },
-    };
+    const series = new Series(labels, buckets);
+    this.#register('histogram', name, help, () => series.buckets(name));
+    return series;
+  }
+
+  /** The registry asks a metric for nothing but its name and `get`. */
+  #register(type: string, name: string, help: string, read: () => Sample[] | Promise<Sample[]>): void {
+    const get = async (): Promise<object> => ({ name, help, type, values: await read() });
+    this.#registry.registerMetric({ name, get } as unknown as Metric);
   }
 
   /** The text of a scrape. */
@@ -177,11 +151,13 @@ export class Metrics {
     return { tallies: await Promise.all(tallies), times: await Promise.all(times) };
   }
 
-  async #values(metric: string, labels: Readonly<Record<string, string>>): Promise<Series[]> {
+  async #values(metric: string, labels: Readonly<Record<string, string>>): Promise<Sample[]> {
     const found = this.#registry.getSingleMetric(metric);
     assert(found !== undefined, 'metrics', () => `there is no metric ${metric}`);
-    const { values } = (await found.get()) as { values: Series[] };
-    return values.filter((each) => Object.entries(labels).every(([name, value]) => each.labels[name] === value));
+    const { values } = (await found.get()) as { values: Sample[] };
+    return values.filter((each) =>
+      Object.entries(labels).every(([name, value]) => (each.sharedLabels ?? each.labels)[name] === value),
+    );
   }
 
   /** The media type of that text. */
@@ -205,17 +181,11 @@ export interface ActivityNow {
   readonly times: { readonly name: string; readonly boundsUs: number[]; readonly counts: number[] }[];
 }
 
-interface Series {
-  readonly value: number;
-  readonly metricName?: string;
-  readonly labels: Readonly<Record<string, string | number>>;
-}
-
 /**
  * The buckets of a histogram, added up over its series: a count for each bound, of what lies between it and the one
  * before.
  */
-function timesOf(series: readonly Series[]): { boundsUs: number[]; counts: number[] } {
+function timesOf(series: readonly Sample[]): { boundsUs: number[]; counts: number[] } {
   const upTo = new Map<number, number>();
   for (const { metricName = '', labels, value } of series) {
     if (!metricName.endsWith('_bucket')) continue;
@@ -227,12 +197,4 @@ function timesOf(series: readonly Series[]): { boundsUs: number[]; counts: numbe
     boundsUs: bounds.filter(Number.isFinite).map((bound) => Math.round(bound * 1e6)),
     counts: bounds.map((bound, at) => (upTo.get(bound) ?? 0) - (at === 0 ? 0 : (upTo.get(bounds[at - 1] ?? 0) ?? 0))),
   };
-}
-
-/** Every combination of label values; one without labels for a metric that has none. */
-function combinations(labels: LabelValues): Record<string, string>[] {
-  return Object.entries(labels).reduce<Record<string, string>[]>(
-    (made, [name, values]) => made.flatMap((each) => values.map((value) => ({ ...each, [name]: value }))),
-    [{}],
-  );
 }
