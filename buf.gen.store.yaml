@@ -12,6 +12,8 @@ plugins:
       - esModuleInterop=true
       - importSuffix=.ts
       - outputServices=grpc-js
+      # Calls are made from the definitions of methods, and a role need not load grpc-js.
+      - outputClientImpl=false
       - oneof=unions-value
       - forceLong=bigint
       - env=both

@@ -3,6 +3,7 @@ clean: true
 inputs:
   - directory: proto
     exclude_paths: [proto/etcd, proto/synod/store]
+  - directory: node_modules/grpc-health-check/proto
 plugins:
   - local: protoc-gen-ts_proto
     out: shared/wire/gen
@@ -11,6 +12,8 @@ plugins:
       - esModuleInterop=true
       - importSuffix=.ts
       - outputServices=grpc-js
+      # Calls are made from the definitions of methods, and a role need not load grpc-js.
+      - outputClientImpl=false
       - oneof=unions-value
       # Fields that count are numbers that throw above 2^53; ids are bytes.
       - forceLong=number

@@ -119,6 +119,8 @@ async function build() {
     fail('The build failed; the compiler says above where. Nothing was started.');
   if ((await run(process.execPath, ['services/console/build.mjs'])) !== 0)
     fail('The page of the console could not be built; esbuild says above where. Nothing was started.');
+  if ((await run(process.execPath, ['services/bundle.mjs'])) !== 0)
+    fail('The roles could not be bundled; esbuild says above where. Nothing was started.');
   // What gRPC reflection answers from (--reflection).
   const buf = at('node_modules', '@bufbuild', 'buf', 'bin', 'buf');
   if ((await run(process.execPath, [buf, 'build', '-o', 'dist/synod.binpb'])) !== 0)

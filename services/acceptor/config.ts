@@ -1,5 +1,5 @@
 /** The settings of an acceptor. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { JOURNAL_DEFAULTS } from '../../shared/journal/index.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';

@@ -1,6 +1,6 @@
 /** The settings of the console, and what they mean for its server. */
 import { readFileSync } from 'node:fs';
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { CONSOLE_PORT, DEFAULT_PORT_BASE, HOST } from '../../shared/client/local-ports.ts';
 import { commonSettings } from '../../shared/host/settings.ts';

@@ -1,5 +1,5 @@
 /** The learner's settings. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
 import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
 import {

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, constants, existsSync, fstatSync, mkdirSync, openSync, readSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { z } from 'zod';
+import * as z from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
 import { fullText, spaceIn } from '../../shared/process/disk-error.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';

@@ -2,7 +2,7 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { z } from 'zod';
+import * as z from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';

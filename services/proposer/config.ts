@@ -1,5 +1,5 @@
 /** The settings of a proposer. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/context.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';

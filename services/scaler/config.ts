@@ -1,5 +1,5 @@
 /** The settings of the scaler. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { commonSettings } from '../../shared/host/settings.ts';
 import { duration, hostPort, optional, text } from '../../shared/process/config/values.ts';
 

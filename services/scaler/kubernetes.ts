@@ -1,5 +1,5 @@
 /** What the scaler asks of Kubernetes: the acceptors' StatefulSet, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/process/kubernetes.ts';
 import type { Api } from '../../shared/process/kubernetes.ts';

@@ -1,6 +1,6 @@
 /** Creates a cluster of acceptors that wait with empty disks, or adopts one that exists (R5). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError } from '../base/errors.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { clientHeader } from '../client/client.ts';

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { z } from 'zod';
+import * as z from 'zod';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 
 /** Where a pod finds its token, its namespace and the authority of the API server. */

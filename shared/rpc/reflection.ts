@@ -1,8 +1,6 @@
 /** gRPC's reflection service. */
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
-import { ReflectionService } from '@grpc/reflection';
 import { isShortage } from '../base/disk.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { BidiHandler } from '../wire/calls.ts';
@@ -10,7 +8,10 @@ import { withShortRequests } from './methods.ts';
 import type { ServedService } from './methods.ts';
 
 /** `file` has a FileDescriptorSet. Throws FAILED_PRECONDITION if it cannot be read, RESOURCE_EXHAUSTED if only not now. */
-export function reflectionServices(file: string): ServedService[] {
+export async function reflectionServices(file: string): Promise<ServedService[]> {
+  // Loaded only here: they take as much memory as the rest of a role.
+  const { loadFileDescriptorSetFromBuffer } = await import('@grpc/proto-loader');
+  const { ReflectionService } = await import('@grpc/reflection');
   const services: ServedService[] = [];
   new ReflectionService(loadFileDescriptorSetFromBuffer(descriptorsIn(file))).addToServer({
     addService: (definition, handlers) => {

@@ -99,7 +99,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const basics = { log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
   const guard = new Guard({ ...basics, ...options, streamAgeMsMax: ageMsMax });
   const health = new Health();
-  const reflection = options.reflectionFile === undefined ? [] : reflectionServices(options.reflectionFile);
+  const reflection = options.reflectionFile === undefined ? [] : await reflectionServices(options.reflectionFile);
   // gRPC's own services are open to everybody, also while the server stops.
   const open = routesOf(new Guard(basics), [health.service, ...reflection]);
   for (const [path, route] of [...routesOf(guard, options.services), ...open]) routes.set(path, around(path, route));

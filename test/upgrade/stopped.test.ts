@@ -2,7 +2,6 @@
  * Goal: the data directory of each release opens whole, and takes new writes that survive a restart.
  * Method: real processes on an unpacked copy. README.md says what was written.
  */
-import { credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { layout, portOf } from '../../services/local/layout.ts';
@@ -11,7 +10,8 @@ import { connect } from '../../shared/client/index.ts';
 import type { Entry, SynodClient } from '../../shared/client/index.ts';
 import { PORT_STEP } from '../../shared/machine/stores.ts';
 import { Protocol } from '../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposerServiceClient } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { connect as connectTo } from '../../shared/rpc/connection.ts';
+import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { built, synodctl } from '../support/cluster.ts';
 import { reservePorts } from './fixed-ports.ts';
 import { Folder } from '../support/released.ts';
@@ -50,8 +50,8 @@ async function entriesOf(synod: SynodClient, log: string): Promise<Entry[]> {
 }
 
 /** A proposal in the session of the log `raw`; resolves with its slot. */
-function proposeRaw(cluster: Cluster, sequence: number, value: string, retry: boolean): Promise<number> {
-  const proposer = new ProposerServiceClient(cluster.addresses('proposer')[0]!, credentials.createInsecure());
+async function proposeRaw(cluster: Cluster, sequence: number, value: string, retry: boolean): Promise<number> {
+  const proposer = connectTo(cluster.addresses('proposer')[0]!);
   const [client, payload] = [Buffer.from('0123456789abcdef'), Buffer.from(value)];
   const session = { client, session: 0, sequence, acknowledged: 0, retry };
   const request = {
@@ -62,13 +62,11 @@ function proposeRaw(cluster: Cluster, sequence: number, value: string, retry: bo
     payload,
     ...session,
   };
-  return new Promise((resolve, reject) => {
-    proposer.propose(request, (error, answer) => {
-      proposer.close();
-      if (error === null) resolve(answer.slot);
-      else reject(error);
-    });
-  });
+  try {
+    return (await proposer.unary(ProposerServiceService.propose, request, { timeoutMs: 30_000 })).slot;
+  } finally {
+    proposer.close();
+  }
 }
 
 /** Both releases wrote the same logs. */

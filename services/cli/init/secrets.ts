@@ -1,6 +1,6 @@
 /** What init makes, in Secrets of its pod's namespace. No manifest has them, so they stay when the workloads are deleted. */
 import { randomBytes } from 'node:crypto';
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { CORE, bodyOf, find } from '../../../shared/process/kubernetes.ts';
 import type { Api } from '../../../shared/process/kubernetes.ts';

@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import { HOST } from '../../../shared/client/local-ports.ts';
 import { readTls } from '../../../shared/client/addresses.ts';

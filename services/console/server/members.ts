@@ -1,5 +1,5 @@
 /** The view "members": configurations, quorums, every member, and the acts of an operator. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { parseHostPort } from '../../../shared/process/config/values.ts';

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { OverviewApi } from '../api/overview.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { Asker } from './overview/asker.ts';

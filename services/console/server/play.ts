@@ -1,5 +1,5 @@
 /** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else disrupts. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';

@@ -1,5 +1,5 @@
 /** The view "Proposals": the members' events, joined into the story of each proposal. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { connect } from '../../../shared/client/index.ts';

@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';

@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { z } from 'zod';
+import * as z from 'zod';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { commonSettings } from '../../../shared/host/settings.ts';

@@ -9,7 +9,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
-import { z } from 'zod';
+import * as z from 'zod';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { memberName } from '../../client/trace-merge.ts';
 import type { Traced } from '../../client/trace-merge.ts';

@@ -4,7 +4,8 @@
  * the variable `SYNOD_TRIM_HOLDERS`, and the file may nest them. Every fault is named at once.
  */
 import { readFileSync } from 'node:fs';
-import { parse as parseYaml, YAMLError } from 'yaml';
+import { createRequire } from 'node:module';
+import type * as Yaml from 'yaml';
 import type { z } from 'zod';
 import { distance } from 'fastest-levenshtein';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -126,13 +127,16 @@ function readFlags(
   return given;
 }
 
+/** Loaded only by a program that is given a file. */
+const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml') as typeof Yaml;
+
 function readYaml(name: string, keys: readonly string[], options: LoadOptions, faults: string[]): Map<string, Given> {
   const out = new Map<string, Given>();
   let root: unknown;
   try {
     const content = (options.readFile ?? ((path: string) => readFileSync(path, 'utf8')))(name);
     // All values are texts, as in flags: 1234e5678 is a name here, and no number. Warnings would quote the file.
-    root = parseYaml(content, { schema: 'failsafe', logLevel: 'error' });
+    root = yaml().parse(content, { schema: 'failsafe', logLevel: 'error' });
   } catch (error) {
     faults.push(`the file of --config, ${name}, cannot be read: ${whyUnreadable(error)}`);
     return out;
@@ -155,7 +159,7 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
 /** The parser's own words quote the file, which may hold the secret. */
 function whyUnreadable(error: unknown): string {
   if (error instanceof ReferenceError) return 'it is not valid YAML: a value that begins with * needs quotes';
-  if (!(error instanceof YAMLError)) return messageOf(error);
+  if (!(error instanceof yaml().YAMLError)) return messageOf(error);
   const [at] = error.linePos ?? [];
   const where = at === undefined ? '' : ` at line ${at.line}, column ${at.col}`;
   return `it is not valid YAML${where} (${error.code.toLowerCase().replaceAll('_', ' ')})`;

@@ -3,7 +3,7 @@
  * it and what would be right. A default is written as a user would write it, and goes through the same door.
  */
 import { isIP, isIPv6 } from 'node:net';
-import { z } from 'zod';
+import * as z from 'zod';
 
 /** What `--help` and error messages know of a setting. */
 export interface About {

@@ -6,18 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import {
-  type CallOptions,
-  type ChannelCredentials,
-  Client,
-  type ClientOptions,
-  type ClientUnaryCall,
-  type handleUnaryCall,
-  makeGenericClientConstructor,
-  type Metadata,
-  type ServiceError,
-  type UntypedServiceImplementation,
-} from "@grpc/grpc-js";
+import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { Promised, RecordedLearner } from "./acceptor.ts";
 import { Ballot, Header } from "./common.ts";
 import { Configuration } from "./configuration.ts";
@@ -1740,121 +1729,6 @@ export interface ConfigurationServiceServer extends UntypedServiceImplementation
   /** The votes of some logs, one page of each. */
   handOver: handleUnaryCall<HandOverRequest, HandOverResponse>;
 }
-
-export interface ConfigurationServiceClient extends Client {
-  /** The configurations that this acceptor knows, and where each acceptor stands. */
-  get(request: GetRequest, callback: (error: ServiceError | null, response: GetResponse) => void): ClientUnaryCall;
-  get(
-    request: GetRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: GetResponse) => void,
-  ): ClientUnaryCall;
-  get(
-    request: GetRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: GetResponse) => void,
-  ): ClientUnaryCall;
-  /** The configuration that would follow from a change. Nothing changes. */
-  plan(request: PlanRequest, callback: (error: ServiceError | null, response: PlanResponse) => void): ClientUnaryCall;
-  plan(
-    request: PlanRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: PlanResponse) => void,
-  ): ClientUnaryCall;
-  plan(
-    request: PlanRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: PlanResponse) => void,
-  ): ClientUnaryCall;
-  /** Has a planned configuration chosen. The acceptors do the rest by themselves. It may be sent again. */
-  change(
-    request: ChangeRequest,
-    callback: (error: ServiceError | null, response: ChangeResponse) => void,
-  ): ClientUnaryCall;
-  change(
-    request: ChangeRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ChangeResponse) => void,
-  ): ClientUnaryCall;
-  change(
-    request: ChangeRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ChangeResponse) => void,
-  ): ClientUnaryCall;
-  /** Acceptors tell one another where they stand, and of newer configurations. */
-  exchange(
-    request: ExchangeRequest,
-    callback: (error: ServiceError | null, response: ExchangeResponse) => void,
-  ): ClientUnaryCall;
-  exchange(
-    request: ExchangeRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ExchangeResponse) => void,
-  ): ClientUnaryCall;
-  exchange(
-    request: ExchangeRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ExchangeResponse) => void,
-  ): ClientUnaryCall;
-  /** Basic Paxos on the successor of a configuration. */
-  ballot(
-    request: BallotRequest,
-    callback: (error: ServiceError | null, response: BallotResponse) => void,
-  ): ClientUnaryCall;
-  ballot(
-    request: BallotRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: BallotResponse) => void,
-  ): ClientUnaryCall;
-  ballot(
-    request: BallotRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: BallotResponse) => void,
-  ): ClientUnaryCall;
-  /** What there is to inherit, in pages. */
-  list(request: ListRequest, callback: (error: ServiceError | null, response: ListResponse) => void): ClientUnaryCall;
-  list(
-    request: ListRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ListResponse) => void,
-  ): ClientUnaryCall;
-  list(
-    request: ListRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ListResponse) => void,
-  ): ClientUnaryCall;
-  /** The votes of some logs, one page of each. */
-  handOver(
-    request: HandOverRequest,
-    callback: (error: ServiceError | null, response: HandOverResponse) => void,
-  ): ClientUnaryCall;
-  handOver(
-    request: HandOverRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: HandOverResponse) => void,
-  ): ClientUnaryCall;
-  handOver(
-    request: HandOverRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: HandOverResponse) => void,
-  ): ClientUnaryCall;
-}
-
-export const ConfigurationServiceClient = makeGenericClientConstructor(
-  ConfigurationServiceService,
-  "synod.v1.ConfigurationService",
-) as unknown as {
-  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): ConfigurationServiceClient;
-  service: typeof ConfigurationServiceService;
-  serviceName: string;
-};
 
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());

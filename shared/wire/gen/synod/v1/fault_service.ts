@@ -6,18 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import {
-  type CallOptions,
-  type ChannelCredentials,
-  Client,
-  type ClientOptions,
-  type ClientUnaryCall,
-  type handleUnaryCall,
-  makeGenericClientConstructor,
-  type Metadata,
-  type ServiceError,
-  type UntypedServiceImplementation,
-} from "@grpc/grpc-js";
+import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { Header } from "./common.ts";
 import { Fault } from "./fault.ts";
 
@@ -444,66 +433,6 @@ export interface FaultServiceServer extends UntypedServiceImplementation {
   /** Ends faults. Streams that lost messages because of them end as well, and delayed messages leave at once. */
   heal: handleUnaryCall<FaultServiceHealRequest, FaultServiceHealResponse>;
 }
-
-export interface FaultServiceClient extends Client {
-  /** Adds a fault. It replaces a fault with the same id, so the call may be repeated. */
-  add(
-    request: FaultServiceAddRequest,
-    callback: (error: ServiceError | null, response: FaultServiceAddResponse) => void,
-  ): ClientUnaryCall;
-  add(
-    request: FaultServiceAddRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: FaultServiceAddResponse) => void,
-  ): ClientUnaryCall;
-  add(
-    request: FaultServiceAddRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: FaultServiceAddResponse) => void,
-  ): ClientUnaryCall;
-  /** The active faults, oldest first. */
-  list(
-    request: FaultServiceListRequest,
-    callback: (error: ServiceError | null, response: FaultServiceListResponse) => void,
-  ): ClientUnaryCall;
-  list(
-    request: FaultServiceListRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: FaultServiceListResponse) => void,
-  ): ClientUnaryCall;
-  list(
-    request: FaultServiceListRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: FaultServiceListResponse) => void,
-  ): ClientUnaryCall;
-  /** Ends faults. Streams that lost messages because of them end as well, and delayed messages leave at once. */
-  heal(
-    request: FaultServiceHealRequest,
-    callback: (error: ServiceError | null, response: FaultServiceHealResponse) => void,
-  ): ClientUnaryCall;
-  heal(
-    request: FaultServiceHealRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: FaultServiceHealResponse) => void,
-  ): ClientUnaryCall;
-  heal(
-    request: FaultServiceHealRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: FaultServiceHealResponse) => void,
-  ): ClientUnaryCall;
-}
-
-export const FaultServiceClient = makeGenericClientConstructor(
-  FaultServiceService,
-  "synod.v1.FaultService",
-) as unknown as {
-  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): FaultServiceClient;
-  service: typeof FaultServiceService;
-  serviceName: string;
-};
 
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());

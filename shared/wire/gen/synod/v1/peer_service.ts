@@ -6,20 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import {
-  type CallOptions,
-  type ChannelCredentials,
-  Client,
-  type ClientDuplexStream,
-  type ClientOptions,
-  type ClientUnaryCall,
-  type handleBidiStreamingCall,
-  type handleUnaryCall,
-  makeGenericClientConstructor,
-  type Metadata,
-  type ServiceError,
-  type UntypedServiceImplementation,
-} from "@grpc/grpc-js";
+import type { handleBidiStreamingCall, handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { Header } from "./common.ts";
 import { Finish, PeerMessage } from "./peer.ts";
 
@@ -441,51 +428,6 @@ export interface PeerServiceServer extends UntypedServiceImplementation {
    */
   finish: handleUnaryCall<FinishRequest, FinishResponse>;
 }
-
-export interface PeerServiceClient extends Client {
-  /** Heartbeats, and the logs that each proposer leads; see the drawing in peer.proto. */
-  heartbeats(): ClientDuplexStream<HeartbeatsRequest, HeartbeatsResponse>;
-  heartbeats(options: Partial<CallOptions>): ClientDuplexStream<HeartbeatsRequest, HeartbeatsResponse>;
-  heartbeats(
-    metadata: Metadata,
-    options?: Partial<CallOptions>,
-  ): ClientDuplexStream<HeartbeatsRequest, HeartbeatsResponse>;
-  /** Proposals for a leader, and the answers. */
-  forwarding(): ClientDuplexStream<ForwardingRequest, ForwardingResponse>;
-  forwarding(options: Partial<CallOptions>): ClientDuplexStream<ForwardingRequest, ForwardingResponse>;
-  forwarding(
-    metadata: Metadata,
-    options?: Partial<CallOptions>,
-  ): ClientDuplexStream<ForwardingRequest, ForwardingResponse>;
-  /**
-   * Asks for slots to be completed that have votes but no quorum; learners use this, too. It is answered at once. Ask again while
-   * the slots are not complete.
-   */
-  finish(
-    request: FinishRequest,
-    callback: (error: ServiceError | null, response: FinishResponse) => void,
-  ): ClientUnaryCall;
-  finish(
-    request: FinishRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: FinishResponse) => void,
-  ): ClientUnaryCall;
-  finish(
-    request: FinishRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: FinishResponse) => void,
-  ): ClientUnaryCall;
-}
-
-export const PeerServiceClient = makeGenericClientConstructor(
-  PeerServiceService,
-  "synod.v1.PeerService",
-) as unknown as {
-  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): PeerServiceClient;
-  service: typeof PeerServiceService;
-  serviceName: string;
-};
 
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;

@@ -6,21 +6,11 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import {
-  type CallOptions,
-  type ChannelCredentials,
-  Client,
-  type ClientDuplexStream,
-  type ClientOptions,
-  type ClientReadableStream,
-  type ClientUnaryCall,
-  type handleBidiStreamingCall,
-  type handleServerStreamingCall,
-  type handleUnaryCall,
-  makeGenericClientConstructor,
-  type Metadata,
-  type ServiceError,
-  type UntypedServiceImplementation,
+import type {
+  handleBidiStreamingCall,
+  handleServerStreamingCall,
+  handleUnaryCall,
+  UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { Activity, Ballot, Header, Link, Process, Queue } from "./common.ts";
 import { ConfigurationMember } from "./configuration.ts";
@@ -1993,147 +1983,6 @@ export interface ProposerServiceServer extends UntypedServiceImplementation {
   /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
   reach: handleUnaryCall<ProposerServiceReachRequest, ProposerServiceReachResponse>;
 }
-
-export interface ProposerServiceClient extends Client {
-  /** Proposes one value and waits until it is chosen. The default deadline is 5 s. */
-  propose(
-    request: ProposeRequest,
-    callback: (error: ServiceError | null, response: ProposeResponse) => void,
-  ): ClientUnaryCall;
-  propose(
-    request: ProposeRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ProposeResponse) => void,
-  ): ClientUnaryCall;
-  propose(
-    request: ProposeRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ProposeResponse) => void,
-  ): ClientUnaryCall;
-  /** The same, with progress events: which acceptors promised and voted. The last message is the answer. */
-  proposeWithProgress(
-    request: ProposeWithProgressRequest,
-    options?: Partial<CallOptions>,
-  ): ClientReadableStream<ProposeWithProgressResponse>;
-  proposeWithProgress(
-    request: ProposeWithProgressRequest,
-    metadata?: Metadata,
-    options?: Partial<CallOptions>,
-  ): ClientReadableStream<ProposeWithProgressResponse>;
-  /** Proposes many values, pipelined, in one session. */
-  proposeStream(): ClientDuplexStream<ProposeStreamRequest, ProposeStreamResponse>;
-  proposeStream(options: Partial<CallOptions>): ClientDuplexStream<ProposeStreamRequest, ProposeStreamResponse>;
-  proposeStream(
-    metadata: Metadata,
-    options?: Partial<CallOptions>,
-  ): ClientDuplexStream<ProposeStreamRequest, ProposeStreamResponse>;
-  /** Opens a session, or returns the client's open session. */
-  openSession(
-    request: OpenSessionRequest,
-    callback: (error: ServiceError | null, response: OpenSessionResponse) => void,
-  ): ClientUnaryCall;
-  openSession(
-    request: OpenSessionRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: OpenSessionResponse) => void,
-  ): ClientUnaryCall;
-  openSession(
-    request: OpenSessionRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: OpenSessionResponse) => void,
-  ): ClientUnaryCall;
-  /** Makes another proposer the leader of a log. */
-  moveLeader(
-    request: MoveLeaderRequest,
-    callback: (error: ServiceError | null, response: MoveLeaderResponse) => void,
-  ): ClientUnaryCall;
-  moveLeader(
-    request: MoveLeaderRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: MoveLeaderResponse) => void,
-  ): ClientUnaryCall;
-  moveLeader(
-    request: MoveLeaderRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: MoveLeaderResponse) => void,
-  ): ClientUnaryCall;
-  /** The state of the process, its links and queues. */
-  status(
-    request: ProposerServiceStatusRequest,
-    callback: (error: ServiceError | null, response: ProposerServiceStatusResponse) => void,
-  ): ClientUnaryCall;
-  status(
-    request: ProposerServiceStatusRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ProposerServiceStatusResponse) => void,
-  ): ClientUnaryCall;
-  status(
-    request: ProposerServiceStatusRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ProposerServiceStatusResponse) => void,
-  ): ClientUnaryCall;
-  /** The logs that it leads or whose leader it knows, by name, in pages. */
-  logs(
-    request: ProposerServiceLogsRequest,
-    callback: (error: ServiceError | null, response: ProposerServiceLogsResponse) => void,
-  ): ClientUnaryCall;
-  logs(
-    request: ProposerServiceLogsRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ProposerServiceLogsResponse) => void,
-  ): ClientUnaryCall;
-  logs(
-    request: ProposerServiceLogsRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ProposerServiceLogsResponse) => void,
-  ): ClientUnaryCall;
-  /** The outcome of recent proposals, newest first, in pages. */
-  history(
-    request: HistoryRequest,
-    callback: (error: ServiceError | null, response: HistoryResponse) => void,
-  ): ClientUnaryCall;
-  history(
-    request: HistoryRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: HistoryResponse) => void,
-  ): ClientUnaryCall;
-  history(
-    request: HistoryRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: HistoryResponse) => void,
-  ): ClientUnaryCall;
-  /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
-  reach(
-    request: ProposerServiceReachRequest,
-    callback: (error: ServiceError | null, response: ProposerServiceReachResponse) => void,
-  ): ClientUnaryCall;
-  reach(
-    request: ProposerServiceReachRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ProposerServiceReachResponse) => void,
-  ): ClientUnaryCall;
-  reach(
-    request: ProposerServiceReachRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ProposerServiceReachResponse) => void,
-  ): ClientUnaryCall;
-}
-
-export const ProposerServiceClient = makeGenericClientConstructor(
-  ProposerServiceService,
-  "synod.v1.ProposerService",
-) as unknown as {
-  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): ProposerServiceClient;
-  service: typeof ProposerServiceService;
-  serviceName: string;
-};
 
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());

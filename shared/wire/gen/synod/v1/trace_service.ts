@@ -6,17 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import {
-  type CallOptions,
-  type ChannelCredentials,
-  Client,
-  type ClientOptions,
-  type ClientReadableStream,
-  type handleServerStreamingCall,
-  makeGenericClientConstructor,
-  type Metadata,
-  type UntypedServiceImplementation,
-} from "@grpc/grpc-js";
+import type { handleServerStreamingCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { Header, Role } from "./common.ts";
 import { TraceEvent, TraceProposal } from "./trace.ts";
 
@@ -296,28 +286,6 @@ export interface TraceServiceServer extends UntypedServiceImplementation {
   /** Every event from now on, until the caller ends the stream. A role refuses more than 16 followers with RESOURCE_EXHAUSTED. */
   follow: handleServerStreamingCall<TraceServiceFollowRequest, TraceServiceFollowResponse>;
 }
-
-export interface TraceServiceClient extends Client {
-  /** Every event from now on, until the caller ends the stream. A role refuses more than 16 followers with RESOURCE_EXHAUSTED. */
-  follow(
-    request: TraceServiceFollowRequest,
-    options?: Partial<CallOptions>,
-  ): ClientReadableStream<TraceServiceFollowResponse>;
-  follow(
-    request: TraceServiceFollowRequest,
-    metadata?: Metadata,
-    options?: Partial<CallOptions>,
-  ): ClientReadableStream<TraceServiceFollowResponse>;
-}
-
-export const TraceServiceClient = makeGenericClientConstructor(
-  TraceServiceService,
-  "synod.v1.TraceService",
-) as unknown as {
-  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): TraceServiceClient;
-  service: typeof TraceServiceService;
-  serviceName: string;
-};
 
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());

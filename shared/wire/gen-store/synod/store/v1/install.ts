@@ -6,18 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import {
-  type CallOptions,
-  type ChannelCredentials,
-  Client,
-  type ClientOptions,
-  type ClientUnaryCall,
-  type handleUnaryCall,
-  makeGenericClientConstructor,
-  type Metadata,
-  type ServiceError,
-  type UntypedServiceImplementation,
-} from "@grpc/grpc-js";
+import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { SnapshotOrigin, SnapshotRecord } from "./snapshot.ts";
 
 export const protobufPackage = "synod.store.v1";
@@ -689,34 +678,6 @@ export interface InstallServiceServer extends UntypedServiceImplementation {
   /** One step: `begin`, any number of `part`, then `publish` or `discard`. Each may be sent again. */
   install: handleUnaryCall<InstallRequest, InstallResponse>;
 }
-
-export interface InstallServiceClient extends Client {
-  /** One step: `begin`, any number of `part`, then `publish` or `discard`. Each may be sent again. */
-  install(
-    request: InstallRequest,
-    callback: (error: ServiceError | null, response: InstallResponse) => void,
-  ): ClientUnaryCall;
-  install(
-    request: InstallRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: InstallResponse) => void,
-  ): ClientUnaryCall;
-  install(
-    request: InstallRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: InstallResponse) => void,
-  ): ClientUnaryCall;
-}
-
-export const InstallServiceClient = makeGenericClientConstructor(
-  InstallServiceService,
-  "synod.store.v1.InstallService",
-) as unknown as {
-  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): InstallServiceClient;
-  service: typeof InstallServiceService;
-  serviceName: string;
-};
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;
 

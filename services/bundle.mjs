@@ -1,0 +1,45 @@
+/**
+ * Replaces each role's compiled main.js by one file with only the code that the role can reach. That starts several times
+ * faster than hundreds of modules do, and takes less memory. Names are kept, so that stack traces can be read.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { licencesOf } from './licences.mjs';
+
+const ROOT = fileURLToPath(new URL('..', import.meta.url));
+
+/** An `import` of one of Node's modules loads all that the module could ever need, such as `fetch` for `node:http`. */
+const requiredBuiltins = {
+  name: 'required-builtins',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^node:/ }, ({ kind, path }) =>
+      kind === 'import-statement' ? { path, namespace: 'builtin', sideEffects: false } : undefined,
+    );
+    onLoad({ filter: /^/, namespace: 'builtin' }, ({ path }) => ({ contents: `module.exports = require('${path}');` }));
+  },
+};
+
+const { metafile } = await build({
+  absWorkingDir: ROOT,
+  entryPoints: ['acceptor', 'proposer', 'learner'].map((role) => `services/${role}/main.ts`),
+  outdir: 'dist/services',
+  bundle: true,
+  platform: 'node',
+  format: 'esm',
+  target: 'node20.19',
+  // LMDB finds its binary by its own place. The others are loaded on demand.
+  external: ['lmdb', '@grpc/*'],
+  banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
+  plugins: [requiredBuiltins],
+  // V8 keeps the text in memory, with two bytes for each character if a single comment has one beyond Latin-1.
+  minifyWhitespace: true,
+  lineLimit: 200,
+  legalComments: 'none',
+  sourcemap: true,
+  sourcesContent: false,
+  logLevel: 'warning',
+  metafile: true,
+});
+writeFileSync(join(ROOT, 'dist/services/licences.txt'), licencesOf("Each role's main.js", metafile, ROOT));
