@@ -61,7 +61,7 @@ export interface ProposerStreams {
 /** The streams of learners. `position`: the journal position that a message depends on; it is durable. */
 export interface LearnerStreams {
   reply(token: string, message: ToLearner | Tip | Ended, position: number): void;
-  /** Sends votes to all learners with the next `flush`. */
+  /** Sends votes to all learners, with the next `flush` where they are awaited. */
   publish(votes: Votes, position: number): void;
   flush(): void;
 }

@@ -1,14 +1,12 @@
 /**
- * Streams of learners: every vote as soon as it is durable, and answers to the learners' requests.
+ * Streams of learners: durable votes, at once where somebody waits for them and otherwise in batches, and answers to the
+ * learners' requests.
  *
- * The votes of one burst are encoded once with values and once without, and all learners get the same buffers. A learner whose
- * window is full loses messages, but never a part of an answer. When it has caught up, it gets the heads of the logs concerned,
- * and fetches the missing votes from the journal (R14).
+ * A learner whose window is full loses messages, but never a part of an answer. When it has caught up, it gets the heads
+ * of the logs concerned, and fetches the missing votes from the journal (R14).
  */
 import { SynodError } from '../../shared/base/errors.ts';
-import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
-import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import { PROBE, type Ended, type Tip, type ToLearner, type Votes } from '../../shared/paxos/messages.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -21,6 +19,7 @@ import {
 import type { FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
 import type { ListedLearners } from './listed-learners.ts';
 import { MemberStream, type StreamPorts } from './member-stream.ts';
+import { UnsentVotes } from './unsent-votes.ts';
 
 export interface FollowerPorts extends StreamPorts {
   /** The hello of a listed learner names a later configuration than this acceptor knows. */
@@ -39,6 +38,7 @@ interface Follower {
   readonly link: Link;
   /** Whether it wants values with live votes. */
   values: boolean;
+  readonly unsent: UnsentVotes;
   /** The logs of which it has lost something. */
   readonly missed: Set<string>;
   /** The votes of an answer to a Fetch, until the answer is complete. */
@@ -55,23 +55,17 @@ export interface FollowerStatus
 const ASKED = 'f';
 const MISSED = 'h';
 const HEADS_AT_ONCE = 1_000;
-/** Bytes of votes in one frame; a single batch of any size fits. */
-const FRAME_BYTES = 1024 * 1024;
-/** Live votes leave at most this often, unless a frame is full. The sender of a command waits for a learner. Milliseconds. */
-const GATHER_MS = { values: 5, commands: 1 };
+/** How long votes gather that nobody waits for. Less than a learner's `gapMs`, or it would ask for them. Milliseconds. */
+const GATHER_MS = 40;
 
 export class Followers {
   readonly #ports: FollowerPorts;
   readonly #learners: ListedLearners;
   readonly #byToken = new Map<string, Follower>();
   #next = 0;
-  /** Durable votes that are not sent yet, and the journal position that they depend on. */
-  #votes: Votes[] = [];
-  #votesBytes = 0;
+  /** The journal position that the published votes depend on. */
   #position = -1;
-  #gatherMs = GATHER_MS.values;
-  #sentAt = -Infinity;
-  #timer: { readonly at: number; readonly cancel: () => void } | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(ports: FollowerPorts, learners: ListedLearners) {
     this.#ports = ports;
@@ -99,49 +93,42 @@ export class Followers {
 
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Adds live votes to those that leave with the next `flush`. */
+  /** Adds live votes to those that are not sent yet. */
   publish(votes: Votes, position: number): void {
-    if (this.#byToken.size === 0) return;
-    this.#votes.push(votes);
-    this.#votesBytes += votes.batch?.bytes.length ?? 0;
     this.#position = position;
-    if (votes.log.startsWith(MACHINE_LOG_PREFIX)) this.#gatherMs = GATHER_MS.commands;
-    if (this.#votesBytes >= FRAME_BYTES) this.#sendVotes();
-  }
-
-  /** One message for each vote and learner would cost more than all the rest of a proposal, so votes may gather a moment. */
-  flush(): void {
-    const at = this.#sentAt + this.#gatherMs;
-    if (this.#votes.length === 0 || this.#timer?.at === at) return;
-    const { clock } = this.#ports;
-    if (at <= clock.now()) return this.#sendVotes();
-    this.#timer?.cancel();
-    this.#timer = { at, cancel: clock.after(at - clock.now(), () => this.#sendVotes()) };
-  }
-
-  #sendVotes(): void {
-    const votes = this.#votes;
-    if (votes.length === 0) return;
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#sentAt = this.#ports.clock.now();
-    [this.#votes, this.#votesBytes, this.#gatherMs] = [[], 0, GATHER_MS.values];
-    let full: Buffer | undefined;
-    let bare: Buffer | undefined;
     for (const follower of this.#byToken.values()) {
-      const frame = follower.values
-        ? (full ??= encodeToLearner(votes, this.#position))
-        : (bare ??= encodeToLearner(withoutValues(votes), this.#position));
-      if (!follower.link.write(frame)) this.#onLost(follower, votes);
+      follower.unsent.add(votes);
+      if (follower.unsent.isFull) this.#sendVotes(follower);
     }
+  }
+
+  /** Sends the votes that are awaited. All others follow within `GATHER_MS`. */
+  flush(): void {
+    for (const follower of this.#byToken.values()) {
+      if (follower.unsent.isDue) this.#sendVotes(follower);
+      else if (!follower.unsent.isEmpty) this.#cancelTimer ??= this.#ports.clock.after(GATHER_MS, () => this.sendAll());
+    }
+  }
+
+  /** Sends also the votes that nobody waits for. */
+  sendAll(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    for (const follower of this.#byToken.values()) this.#sendVotes(follower);
+  }
+
+  #sendVotes(follower: Follower): void {
+    if (follower.unsent.isEmpty) return;
+    const votes = follower.unsent.take(follower.values);
+    if (!follower.link.write(encodeToLearner(votes, this.#position))) this.#onLost(follower, votes);
   }
 
   /** Answers one learner. */
   reply(to: string, message: ToLearner | Tip | Ended, position: number): void {
     const follower = this.#byToken.get(to.slice(1));
     if (follower === undefined) return;
-    // Votes that were published earlier must arrive earlier.
-    this.#sendVotes();
+    // Votes that were published earlier must arrive earlier. So a read gets the votes with the end of the log.
+    this.#sendVotes(follower);
     if (message.kind === 'votes') return void follower.answer.push(message);
     if (message.kind === 'tip') {
       // The answer to a probe tells the learner that it has heard of all logs. It asks again for what it does not get.
@@ -158,7 +145,7 @@ export class Followers {
 
   /** R17: the configuration of all streams is closed. They get its last votes first. */
   endAll(newest: Configuration): void {
-    this.#sendVotes();
+    this.sendAll();
     for (const { link } of this.#byToken.values()) link.dismiss(newest);
   }
 
@@ -227,7 +214,8 @@ export class Followers {
     before?.link.fail(new SynodError('ABORTED', `learner ${learner}: ${why}`));
 
     const token = String(this.#next++);
-    const follower = { token, learner, disk, incarnation, link, values, missed: new Set<string>(), answer: [] };
+    const [unsent, missed] = [new UnsentVotes(), new Set<string>()];
+    const follower = { token, learner, disk, incarnation, link, values, unsent, missed, answer: [] };
     this.#byToken.set(token, follower);
     const reason = this.#learners.doubt(learner);
     link.post({
@@ -245,21 +233,11 @@ export class Followers {
     const { learner, disk, link } = follower;
     const from = ASKED + follower.token;
     if (message.kind === 'wish') follower.values = message.values;
-    else if (message.kind === 'tip?') link.post({ kind: 'question', from, message });
+    else if (message.kind === 'awaited') {
+      follower.unsent.onAwaited(message);
+      if (follower.unsent.isDue) this.#sendVotes(follower);
+    } else if (message.kind === 'tip?') link.post({ kind: 'question', from, message });
     else if (message.kind === 'fetch' || this.#learners.doubt(learner) === undefined)
       link.post({ kind: 'learner', from, disk, message });
   }
-}
-
-/** At classic ballots neighbours form one range; at fast ballots each vote keeps the identity of its value (R9). */
-function withoutValues(votes: readonly Votes[]): Votes[] {
-  const out: Votes[] = [];
-  for (const vote of votes) {
-    const last = out.at(-1);
-    const isNext = last?.log === vote.log && last.first + last.count === vote.first && !isFast(vote.ballot);
-    if (isNext && sameBallot(last.ballot, vote.ballot))
-      out[out.length - 1] = { ...vote, first: last.first, count: last.count + vote.count, batch: undefined };
-    else out.push({ ...vote, batch: undefined });
-  }
-  return out;
 }

@@ -183,6 +183,11 @@ export class Acceptors {
     return this.all[acceptor]?.state === 'heard' && this.#ports.send(acceptor, message);
   }
 
+  /** The same to all that are heard. */
+  broadcast(message: FromLearner): void {
+    for (const { position } of this.all) this.send(position, message);
+  }
+
   /** The stream to an acceptor ended. */
   lost(acceptor: number, reason: string): void {
     const from = this.all[acceptor];

@@ -25,6 +25,7 @@ import { Agreement } from './compare/agreement.ts';
 import { Applier } from './apply/applier.ts';
 import { Backlog } from './apply/backlog.ts';
 import { DiskCheck, Saving } from './apply/disk.ts';
+import { AwaitedVotes } from './awaited.ts';
 import { Barrier } from './barrier.ts';
 import { Comparison } from './compare/comparison.ts';
 import type { Comparisons } from './compare/comparison.ts';
@@ -127,6 +128,7 @@ export class LearnerNode {
   #options: LearnerNodeOptions;
   readonly #limits: CopyLimits;
   readonly #ports: LearnerNodePorts;
+  readonly #awaited = new AwaitedVotes({ broadcast: (message) => this.acceptors.broadcast(message) });
   readonly #copying: Copying;
   /** Logs that were outvoted and copied since the start. One that differs again has a cause that no copy removes, and stays stopped. */
   readonly #settled = new Set<string>();
@@ -148,7 +150,7 @@ export class LearnerNode {
     this.store = store;
     this.machine = new Learner(quorum, source, options.machine);
     for (const { log: name, next } of store.logs()) this.machine.restore(name, next);
-    this.waiting = new Waiting(clock);
+    this.waiting = new Waiting(clock, (name) => this.#awaited.attend(name));
     this.stopped = new StoppedLogs(log, this.waiting, (name) => this.ended.has(name));
     this.agreement = new Agreement(1, store.checkpointSlots);
     this.acceptors = this.#makeAcceptors(source);
@@ -220,6 +222,7 @@ export class LearnerNode {
         next: (name) => store.progress(name)?.next ?? 0,
         stopped: (name) => this.stopped.of(name),
         isInLongCommand: (name) => store.commandBytes(name) > 0 && store.shortageOf(name) !== 'space',
+        proposesAs: (name, client) => this.#awaited.proposesAs(name, client),
         want: (name, slot) => {
           this.applier.post({ kind: 'wanted', log: name, slot });
         },
@@ -329,6 +332,7 @@ export class LearnerNode {
 
   #keepHouse(): void {
     this.acceptors.tick(this.machine.behind > 0);
+    this.#awaited.tick();
     this.ended.tick();
     this.logs.closeIdle();
     this.retention.dropEntries();
@@ -436,6 +440,7 @@ export class LearnerNode {
         this.#readIndex.onTip(acceptor, tip);
       },
       onUp: (acceptor) => {
+        for (const message of this.#awaited.all()) this.acceptors.send(acceptor, message);
         this.#held.tellAll(acceptor);
         this.#readIndex.onUp(acceptor);
       },

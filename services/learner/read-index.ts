@@ -4,6 +4,8 @@
  *
  * A read may only use a question that is sent after the read arrived. There is one question per log in flight; reads that arrive in the
  * meantime wait for the next one. A question is repeated until a quorum has replied, and replies to a repetition count as well.
+ *
+ * A question first goes only to the quorum that answered the last one. If that is slow, all are asked.
  */
 import { LOCAL_READ_ADVICE, SynodError } from '../../shared/base/errors.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
@@ -14,6 +16,10 @@ import type { Clock } from '../../shared/base/clock.ts';
 
 /** An acceptor drops a reply that does not fit into its queue, and readers may wait for days. Milliseconds. */
 const REPEAT_MS = 1_000;
+/** How long the last quorum has for its replies before all acceptors are asked. Milliseconds. */
+const QUORUM_MS = 5;
+/** As a set of positions. */
+const ALL = ~0;
 
 interface Reader {
   readonly resolve: (tip: number) => void;
@@ -47,6 +53,8 @@ export class ReadIndex {
   #options: ReadIndexOptions;
   readonly #logs = new Map<string, LogQuestions>();
   #lastId = 0;
+  /** The acceptors that answered the last question, as a set of positions; 0 before the first. */
+  #lastQuorum = 0;
 
   constructor(options: ReadIndexOptions) {
     this.#options = options;
@@ -91,6 +99,7 @@ export class ReadIndex {
     question.answered |= 1 << acceptor;
     question.tip = Math.max(question.tip, tip);
     if (!this.#options.quorum.isPhase1(question.answered)) return;
+    this.#lastQuorum = question.answered;
     this.#answer(state, question.tip);
   }
 
@@ -102,6 +111,7 @@ export class ReadIndex {
   /** R17: all answers to a question must come from one configuration, so every question begins again. */
   reconfigure(quorum: QuorumSystem): void {
     this.#options = { ...this.#options, quorum };
+    this.#lastQuorum = 0;
     for (const state of [...this.#logs.values()]) {
       for (const reader of state.asked?.readers ?? []) state.gathering.add(reader);
       this.#next(state);
@@ -110,19 +120,24 @@ export class ReadIndex {
 
   /** There is a new stream to an acceptor: questions without a reply are sent again. */
   onUp(acceptor: number): void {
-    for (const state of this.#logs.values()) this.#send(acceptor, state);
+    for (const state of this.#logs.values()) this.#send(1 << acceptor, state);
   }
 
-  #send(acceptor: number, { log, asked }: LogQuestions): void {
-    if (asked !== undefined && (asked.answered & (1 << acceptor)) === 0)
-      this.#options.send(acceptor, { kind: 'tip?', log, id: asked.id });
+  /** To those of these acceptors that have not replied. */
+  #send(acceptors: number, { log, asked }: LogQuestions): void {
+    if (asked === undefined) return;
+    const question = { kind: 'tip?', log, id: asked.id } as const;
+    const { quorum, send } = this.#options;
+    for (let acceptor = 0; acceptor < quorum.size; acceptor++)
+      if ((acceptors & ~asked.answered & (1 << acceptor)) !== 0) send(acceptor, question);
   }
 
-  #sendUntilAnswered(state: LogQuestions): void {
-    state.stopRepeating = this.#options.clock.after(REPEAT_MS, () => {
-      this.#sendUntilAnswered(state);
+  /** Asks these acceptors, and then the others, or all again. */
+  #sendUntilAnswered(state: LogQuestions, acceptors: number, isFirst: boolean): void {
+    state.stopRepeating = this.#options.clock.after(isFirst ? QUORUM_MS : REPEAT_MS, () => {
+      this.#sendUntilAnswered(state, isFirst ? ~acceptors : ALL, false);
     });
-    for (let acceptor = 0; acceptor < this.#options.quorum.size; acceptor++) this.#send(acceptor, state);
+    this.#send(acceptors, state);
   }
 
   #next(state: LogQuestions): void {
@@ -134,7 +149,8 @@ export class ReadIndex {
     const id = ++this.#lastId;
     state.asked = { id, answered: 0, tip: -1, readers: state.gathering };
     state.gathering = new Set();
-    this.#sendUntilAnswered(state);
+    if (this.#lastQuorum === 0) this.#sendUntilAnswered(state, ALL, false);
+    else this.#sendUntilAnswered(state, this.#lastQuorum, true);
   }
 
   /** A reader gave up. A question without readers makes room for the next one. */

@@ -89,6 +89,8 @@ export interface Applying {
   next(log: string): number;
   stopped(log: string): Stopped | undefined;
   isInLongCommand(log: string): boolean;
+  /** The commands of this learner bear this client id, and their votes are awaited. */
+  proposesAs(log: string, client: string): void;
   /** Somebody waits for this chosen slot. */
   want(log: string, slot: number): void;
   /** Why chosen slots are not applied yet, for people. */
@@ -345,7 +347,9 @@ class SessionLog {
 
   #newSession(): Session {
     const key = this.#ports.newKey();
-    return { key, client: clientIdOf(key), number: undefined, lastSequence: 0, isOver: false };
+    const client = clientIdOf(key);
+    this.#ports.learner.proposesAs(this.#log, client);
+    return { key, client, number: undefined, lastSequence: 0, isOver: false };
   }
 
   // ── the stream ─────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -15,13 +15,16 @@ interface Waiter {
 const PATIENCE_MS = 100;
 
 export class Waiting {
+  /** Has the votes of a log come at once, and not in batches, until the returned function is called. */
+  readonly attend: (log: string) => () => void;
   readonly #clock: Clock;
   readonly #waiters = new Map<string, Set<Waiter>>();
   readonly #listeners = new Map<string, Set<() => void>>();
   #count = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, attend: Waiting['attend'] = () => () => undefined) {
     this.#clock = clock;
+    this.attend = attend;
   }
 
   get length(): number {
@@ -31,7 +34,9 @@ export class Waiting {
   /** Resolves with true once the log is applied up to `next`, with false after `ms` or when the log stops. */
   until(log: string, next: number, ms: number, wanted: boolean): Promise<boolean> {
     return new Promise((resolve) => {
+      const leave = this.attend(log);
       const end = (isApplied: boolean): void => {
+        leave();
         cancel?.();
         remove(this.#waiters, log, waiter);
         this.#count--;
@@ -44,7 +49,10 @@ export class Waiting {
     });
   }
 
-  /** Calls `listener` whenever more of the log is applied, or when it stops. Call the returned function to end this. */
+  /**
+   * Calls `listener` whenever more of the log is applied, or when it stops. Call the returned function to end this. If a
+   * client waits for that, `attend` as well.
+   */
   listen(log: string, listener: () => void): () => void {
     add(this.#listeners, log, listener);
     return () => {

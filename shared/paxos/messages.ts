@@ -239,6 +239,15 @@ export interface Wish {
   readonly values: boolean;
 }
 
+/** The votes of a log that somebody waits for at a learner, and that are therefore not gathered. */
+export interface Awaited {
+  readonly kind: 'awaited';
+  readonly log: string;
+  readonly isAll: boolean;
+  /** Otherwise only those for the entries of this client, which is the learner itself. */
+  readonly client: string | undefined;
+}
+
 /** What a learner's disk holds durably: all slots below `held`; below `agreed`, another learner has the same digest. */
 export interface Held {
   readonly kind: 'held';

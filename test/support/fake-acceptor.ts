@@ -217,6 +217,7 @@ export class FakeAcceptor {
       if (!this.losesQuestions) this.#step({ kind: 'question', from, message });
       return;
     }
+    if (message.kind === 'awaited') return;
     if (message.kind === 'wish') follower.values = message.values;
     if (message.kind === 'held') {
       const logs = this.held.get(follower.disk) ?? new Map<string, Held>();

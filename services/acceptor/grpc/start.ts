@@ -234,6 +234,7 @@ class AcceptorProcess implements RunningAcceptor {
     await this.#host.stop({
       drain: async () => {
         await own.drain(ms);
+        this.followers.sendAll();
         if (own.core !== undefined) await this.#announce(own.core);
       },
       callsMs: ms,

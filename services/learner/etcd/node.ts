@@ -77,12 +77,13 @@ export class StoreNode {
   constructor(log: string, id: number, ports: StoreNodePorts) {
     const { clock, timing, scheduler, soon, version, markAbove, learner, replicated, others } = ports;
     const view = <T>(read: (rows: ReadableRows) => T): T => this.view(read);
+    const attend = (): (() => void) => learner.waiting.attend(log);
     // It takes seconds to count a million keys, and commands behind such a deletion wait for that.
     const deadline = { timeoutMs: CALL_MS, longMs: timing.idleMs };
     this.log = log;
     this.ports = ports;
     this.reads = new Reads({ view, snapshot: () => learner.store.snapshotOf(log) }, ports);
-    this.watches = new Watches({ name: log, scheduler, answers: ports.answers, view });
+    this.watches = new Watches({ name: log, scheduler, answers: ports.answers, view, attend });
     this.#batcher = new Batcher({
       clock,
       soon,
@@ -211,6 +212,7 @@ export class StoreNode {
   async until(condition: (head: Head) => boolean, timeoutMs: number): Promise<void> {
     const { clock, learner } = this.ports;
     if (condition(this.head)) return;
+    const leave = learner.waiting.attend(this.log);
     await new Promise<void>((resolve, reject) => {
       const cancel = clock.after(timeoutMs, () => {
         unlisten();
@@ -222,7 +224,7 @@ export class StoreNode {
         unlisten();
         resolve();
       });
-    });
+    }).finally(leave);
   }
 
   /**

@@ -22,6 +22,8 @@ export interface WatchPorts extends Answering {
   readonly name: string;
   /** Reads the rows of the store as they are now. */
   readonly view: <T>(read: (rows: ReadableRows) => T) => T;
+  /** Has changes come without delay, until the returned function is called. */
+  readonly attend?: () => () => void;
 }
 
 export interface Watcher {
@@ -92,6 +94,8 @@ export class Watches {
   /** They get their large revisions one after the other, each as far as it has room. */
   readonly #inParts = new Set<Watch>();
   #isGivingParts = false;
+  /** Ends `attend`, which lasts as long as there are watches. */
+  #leave: (() => void) | undefined;
 
   constructor(ports: WatchPorts) {
     this.#ports = ports;
@@ -119,6 +123,7 @@ export class Watches {
     const revision = this.#known();
     const next = from === 0 ? revision + 1 : from;
     const watch: Watch = { watcher, from, next, state: 'behind' };
+    if (this.#watches.size === 0) this.#leave = this.#ports.attend?.();
     this.#watches.set(watcher, watch);
     this.#file(watch);
     this.#catchUp();
@@ -128,6 +133,7 @@ export class Watches {
     const watch = this.#watches.get(watcher);
     if (watch === undefined) return;
     this.#watches.delete(watcher);
+    if (this.#watches.size === 0) this.#leave?.();
     this.#set(watch, 'ended');
   }
 

@@ -51,6 +51,7 @@ export class Subscriptions {
     const asked = { log: logName(log), from: whole(from, 'from'), all };
     const subscriber: Subscriber = { ...asked, stream, next: 0, state: 'entries', isLogAlive: false };
     this.#all.add(subscriber);
+    const leave = this.#node.waiting.attend(subscriber.log);
     const unlisten = this.#node.waiting.listen(subscriber.log, () => {
       if (subscriber.state === 'entries') this.#schedule(subscriber);
     });
@@ -61,6 +62,7 @@ export class Subscriptions {
     return new Promise((resolve) => {
       stream.onCancelled(() => {
         unlisten();
+        leave();
         this.#all.delete(subscriber);
         resolve();
       });

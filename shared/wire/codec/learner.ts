@@ -4,6 +4,7 @@ import type { Batch } from '../../base/batch.ts';
 import type { Configuration } from '../../membership/configuration.ts';
 import type { Disks, Remembered } from '../../membership/introduction.ts';
 import type {
+  Awaited,
   Ended,
   Fetch,
   Fetched,
@@ -65,7 +66,7 @@ export interface FollowHello {
   readonly roster?: Disks | undefined;
 }
 
-export type FromLearner = LearnerToAcceptor | TipQuestion;
+export type FromLearner = LearnerToAcceptor | TipQuestion | Awaited;
 export type ToLearnerOrTip = ToLearner | Tip | Ended;
 
 /** One frame from an acceptor. */
@@ -192,6 +193,10 @@ function writeFromLearner(m: FromLearner): wire.FromLearner {
       };
     case 'ended':
       return { message: { $case: 'held', value: { log: m.log, held: 0, agreed: 0, ended: true, stopped: false } } };
+    case 'awaited': {
+      const client = m.client === undefined ? NOTHING : bytesOf(m.client, ID_BYTES, 'awaited.client');
+      return { message: { $case: 'awaited', value: { log: m.log, all: m.isAll, client } } };
+    }
     case 'tip?':
       return { message: { $case: 'tipQuestion', value: { log: m.log, id: m.id } } };
     default:
@@ -209,6 +214,11 @@ function readFromLearner(frame: wire.FromLearner): FromLearner {
       return { kind: 'wish', values: m.value.values };
     case 'held':
       return readHeld(m.value);
+    case 'awaited': {
+      const { log, all: isAll, client: id } = m.value;
+      const client = id.length === 0 ? undefined : hexOf(id, ID_BYTES, 'awaited.client');
+      return { kind: 'awaited', log: logName(log), isAll, client };
+    }
     case 'tipQuestion':
       return { kind: 'tip?', log: logName(m.value.log), id: whole(m.value.id, 'tip_question.id') };
     default:

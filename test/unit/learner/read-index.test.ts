@@ -68,7 +68,7 @@ describe('the question for the end of a log', () => {
     expect(await now(first)).toBe(4);
     expect(await now(second)).toBeUndefined();
     // Those who gathered share the next question.
-    expect(sent.filter(({ id }) => id === 2)).toHaveLength(3);
+    expect(sent.filter(({ id }) => id === 2)).toHaveLength(2);
     readIndex.onTip(0, tip(2, 5));
     // Negative control: a late answer to the first question would have been taken by a reader that had joined it.
     readIndex.onTip(2, tip(1, 4));
@@ -108,6 +108,23 @@ describe('the question for the end of a log', () => {
     sent.length = 0;
     clock.advance(1_000);
     expect(sent).toEqual([]);
+  });
+
+  test('goes to the last quorum alone, and to the others if that is slow', async () => {
+    const { readIndex, clock, sent } = setUp();
+    const asked = (): number[] => sent.splice(0).map(({ acceptor }) => acceptor);
+    void readIndex.ask('x', 1_000);
+    for (const acceptor of [2, 0]) readIndex.onTip(acceptor, tip(1, 1));
+    expect(asked()).toEqual([0, 1, 2]);
+    const read = readIndex.ask('x', 1_000);
+    expect(asked()).toEqual([0, 2]);
+    readIndex.onTip(0, tip(2, 1));
+    clock.advance(5);
+    expect(asked()).toEqual([1]);
+    readIndex.onTip(1, tip(2, 3));
+    expect(await now(read)).toBe(3);
+    void readIndex.ask('x', 1_000);
+    expect(asked()).toEqual([0, 1]);
   });
 
   test('that nobody waits for any more makes room for the next', async () => {

@@ -49,6 +49,7 @@ class Rig {
       next: () => this.next,
       stopped: () => this.stopped,
       isInLongCommand: () => this.isLong,
+      proposesAs: () => undefined,
       want: (_log, slot) => (this.wanted = slot),
       waitsFor: () => 'a cause'.repeat(200),
       barrier: () => Promise.resolve(),

@@ -363,10 +363,13 @@ export interface FollowRequest {
 }
 
 export interface FromLearner {
-  message: { $case: "fetch"; value: Fetch } | { $case: "wish"; value: Wish } | { $case: "held"; value: Held } | {
-    $case: "tipQuestion";
-    value: TipQuestion;
-  } | undefined;
+  message:
+    | { $case: "fetch"; value: Fetch }
+    | { $case: "wish"; value: Wish }
+    | { $case: "held"; value: Held }
+    | { $case: "tipQuestion"; value: TipQuestion }
+    | { $case: "awaited"; value: Awaited }
+    | undefined;
 }
 
 /** Asks for the votes of [from, to) again. If they do not fit into one answer, ask again from Fetched.until. */
@@ -380,6 +383,18 @@ export interface Fetch {
 /** Whether live votes of this acceptor include their values. One acceptor sends values, the others only votes. */
 export interface Wish {
   values: boolean;
+}
+
+/**
+ * Which votes of a log somebody waits for at the learner. They leave at once; an acceptor may gather all others for some
+ * milliseconds. It replaces what this stream has said of the log before.
+ */
+export interface Awaited {
+  log: string;
+  /** All of them: a read, a watch or a subscriber waits. */
+  all: boolean;
+  /** Those for the entries of this client, which is the learner itself. 16 bytes, or none. */
+  client: Uint8Array;
 }
 
 /** What the learner's disk holds, durably. */
@@ -434,7 +449,7 @@ export interface Votes {
   ballot: Ballot | undefined;
   first: number;
   count: number;
-  /** One encoded Values message. Absent if the learner asked for no values. */
+  /** One encoded Values message. May be absent if the learner asked for no values. */
   values?:
     | Uint8Array
     | undefined;
@@ -2388,6 +2403,9 @@ export const FromLearner: MessageFns<FromLearner> = {
       case "tipQuestion":
         TipQuestion.encode(message.message.value, writer.uint32(34).fork()).join();
         break;
+      case "awaited":
+        Awaited.encode(message.message.value, writer.uint32(42).fork()).join();
+        break;
     }
     return writer;
   },
@@ -2435,6 +2453,14 @@ export const FromLearner: MessageFns<FromLearner> = {
             }
 
             message.message = { $case: "tipQuestion", value: TipQuestion.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.message = { $case: "awaited", value: Awaited.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -2560,6 +2586,74 @@ export const Wish: MessageFns<Wish> = {
             }
 
             message.values = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAwaited(): Awaited {
+  return { log: "", all: false, client: new Uint8Array(0) };
+}
+
+export const Awaited: MessageFns<Awaited> = {
+  encode(message: Awaited, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.log !== "") {
+      writer.uint32(10).string(message.log);
+    }
+    if (message.all !== false) {
+      writer.uint32(16).bool(message.all);
+    }
+    if (message.client.length !== 0) {
+      writer.uint32(26).bytes(message.client);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Awaited {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAwaited();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.log = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.all = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.client = reader.bytes();
             continue;
           }
         }

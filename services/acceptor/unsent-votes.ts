@@ -1,0 +1,108 @@
+/**
+ * The durable votes that one learner has not been sent yet. A message wakes the learner, and that costs more than all
+ * the rest of a vote. So votes gather, unless the learner has said that somebody waits for them there.
+ */
+import { Batch } from '../../shared/base/batch.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
+import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
+import type { Awaited, Votes } from '../../shared/paxos/messages.ts';
+import { asBuffer } from '../../shared/wire/codec/fields.ts';
+
+/** More bytes of values gain nothing by waiting. */
+const GATHERED_BYTES_MAX = 256 * 1024;
+/**
+ * Up to so many bytes, values cost less than their message. Awaited ones come from every acceptor, so that any quorum
+ * will do, and neighbours are joined.
+ */
+const FEW_BYTES = 16 * 1024;
+
+interface Wait {
+  readonly isAll: boolean;
+  readonly client: Buffer | undefined;
+  /** The end of the last command of that client. It is applied only after all slots below. */
+  end: number;
+}
+
+export class UnsentVotes {
+  /** By log. */
+  readonly #waits = new Map<string, Wait>();
+  #votes: Votes[] = [];
+  #bytes = 0;
+  #isAwaited = false;
+
+  get isEmpty(): boolean {
+    return this.#votes.length === 0;
+  }
+
+  get isDue(): boolean {
+    return this.#isAwaited || this.isFull;
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= GATHERED_BYTES_MAX;
+  }
+
+  /** The learner's word may come after the votes that it is about, so those that have gathered count too. */
+  onAwaited({ log, isAll, client }: Awaited): void {
+    if (!isAll && client === undefined) this.#waits.delete(log);
+    else this.#waits.set(log, { isAll, client: client === undefined ? client : Buffer.from(client, 'hex'), end: 0 });
+    for (const votes of this.#votes) this.#look(votes);
+  }
+
+  add(votes: Votes): void {
+    this.#votes.push(votes);
+    this.#bytes += votes.batch?.bytes.length ?? 0;
+    this.#look(votes);
+  }
+
+  /** `wantsValues`: the learner has chosen this acceptor as the one that sends them. */
+  take(wantsValues: boolean): Votes[] {
+    const votes = joined(this.#votes, wantsValues || (this.#isAwaited && this.#bytes <= FEW_BYTES));
+    this.#votes = [];
+    this.#bytes = 0;
+    this.#isAwaited = false;
+    return votes;
+  }
+
+  /** An entry has its client's id in plain bytes. If a payload has them too, votes only leave sooner than they must. */
+  #look({ log, first, count, batch }: Votes): void {
+    const wait = this.#waits.get(log);
+    if (wait === undefined) return;
+    if (!wait.isAll && first >= wait.end) {
+      if (wait.client === undefined || batch === undefined || !asBuffer(batch.bytes).includes(wait.client)) return;
+      wait.end = first + count;
+    }
+    this.#isAwaited = true;
+  }
+}
+
+/** Neighbours form one range, which a learner counts and applies as one. */
+function joined(all: readonly Votes[], withValues: boolean): Votes[] {
+  const out: Votes[] = [];
+  let batches: Batch[] = [];
+  let count = 0;
+  let bytes = 0;
+  for (let at = 0; at < all.length; at++) {
+    const votes = all[at] as Votes;
+    const next = all[at + 1];
+    count += votes.count;
+    if (withValues && votes.batch !== undefined) {
+      batches.push(votes.batch);
+      bytes += votes.batch.bytes.length;
+    }
+    if (next !== undefined && continues(votes, next)) {
+      const isFew = bytes + (next.batch?.bytes.length ?? 0) <= FEW_BYTES && count + next.count <= LIMITS.batchValuesMax;
+      if (isFew || !withValues) continue;
+    }
+    const batch = batches.length === 0 ? undefined : Batch.concat(batches);
+    out.push({ ...votes, first: votes.first + votes.count - count, count, batch });
+    batches = [];
+    count = bytes = 0;
+  }
+  return out;
+}
+
+/** At a fast ballot each vote keeps the identity of its value (R9). */
+function continues({ log, first, count, ballot }: Votes, next: Votes): boolean {
+  return log === next.log && first + count === next.first && sameBallot(ballot, next.ballot) && !isFast(ballot);
+}
