@@ -21,23 +21,39 @@ const PLACES = ['--data', folder.path, '--out', join(folder.path, 'result.json')
 beforeAll(built);
 afterAll(folder.remove);
 
+/** The first cell of each row that has a verdict. */
+function worksIn(out: string) {
+  return [...out.matchAll(/^\| (.*?) +\|.*(reached|missed).*\|$/gm)].map(([, work]) => work);
+}
+
 describeWith(etcdTools(), 'a comparison with etcd', () => {
   test('counts, has a row for each goal that was asked for, and leaves only its results and its plot', async () => {
-    const only = ['--only', '^put 100$|^linearizable get 1000$|propose|keys|renewal'];
+    const only = ['--only', '^put 100$|^get 1000$|txn|pages|delete|propose|steady|idle'];
     const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
     expect(code === 0 ? '' : err + out).toBe('');
     expect(out).toMatch(/beside etcd \d+\.\d+\.\d+ /);
-    expect(out).toMatch(/^Synod .* round 1,000 keys.* warmed with 0.1 s of puts/m);
-    expect(out).toMatch(/^\| linearizable get of 100,000 keys /m);
-    expect([...out.matchAll(/^\| (.*?) +\| [≥≤].*\| (yes|\*\*no\*\*) +\|$/gm)].map(([, work]) => work)).toEqual([
-      'put, 100 in flight',
-      'put, 100 in flight: p99',
-      'linearizable get, 1,000 in flight',
-      '`Propose`, 1,000 in flight',
-      '`ProposeStream`',
+    expect(worksIn(out)).toEqual([
+      'puts, 100 in flight',
+      'puts, 100 in flight: p99',
+      '`Txn` on `mod_revision`, 4 KB, 100 in flight',
+      'linearizable gets, 1,000 in flight',
+      'list of 100,000 keys, in pages of 500: speed',
+      'delete of 100,000 keys: speed',
+      "`Propose`, beside etcd's puts",
+      "`ProposeStream`, beside etcd's puts",
+      'processor time at 150 puts a second',
+      'processor time when idle',
+      'memory when idle, proportional',
     ]);
     expect(readdirSync(folder.path).sort()).toEqual(['result.json', 'result.svg']);
     expect(readFileSync(join(folder.path, 'result.svg'), 'utf8')).toContain('<polyline');
+  });
+
+  test('counts with TLS on both sides', async () => {
+    const only = ['--tls', '--only', '^put 10$|^Propose$'];
+    const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
+    expect(code === 0 ? '' : err + out).toBe('');
+    expect(worksIn(out)).toEqual(['puts, 10 in flight', "`Propose`, beside etcd's puts"]);
   });
 });
 
@@ -58,6 +74,9 @@ test.each([
   ['memory --batch 129', '--batch must be a number from 1 to 128'],
   ['memory --to 20000', '--from must be lower'],
   ['compare --secs 1', "Unknown option '--secs'"],
+  ['compare --only nothing', '--only nothing matches no case'],
+  ['compare --tls --h2load', 'leave out --tls'],
+  ['memory --tls', 'flags of compare'],
   ['scale --json', 'leave out --json and --out'],
 ])('bench %s is refused', async (words, why) => {
   const { code, err } = await runToEnd([MAIN, ...words.split(' '), '--data', folder.path]);

@@ -1,46 +1,50 @@
 /** Synod beside a real etcd of three members: the same load on each of them in turn. */
-import { mkdirSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { startCluster } from '../../services/local/cluster.ts';
-import { claimPortBase } from '../../services/local/layout.ts';
-import { Etcd } from '../support/etcd.ts';
-import { measureGaps } from './gaps.ts';
-import { FIRST_WARM_UP_IN_FLIGHT, hasGoal, NAMES } from './goals.ts';
-import type { CompareResult, Figures, Pairs } from './goals.ts';
+import { deleteMany, listMany, prepareManyKeys } from './bulk.ts';
+import { measureGap } from './gaps.ts';
+import type { Death } from './gaps.ts';
+import { goalRows } from './goals.ts';
+import type { CompareResult, Pairs, Run } from './goals.ts';
+import { underH2load } from './h2load.ts';
 import { Histogram } from './histogram.ts';
 import * as loads from './loads.ts';
-import type { Meter, Operation } from './loads.ts';
+import type { Meter, Operation, Pace } from './loads.ts';
 import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
-import { count } from './report.ts';
-import { usageOf } from './resources.ts';
-import { etcdProgram, etcdSide, synodSide } from './sides.ts';
-import type { Side } from './sides.ts';
+import { cpuUsOf, proportionalBytesOf } from './resources.ts';
+import { etcdProgram, startEtcd, startSynod, untilServed } from './sides.ts';
+import type { Side, Started, Store } from './sides.ts';
 import { Target } from './target.ts';
 import type { Claimed } from './target.ts';
 import { unlessAborted, wait } from './workers.ts';
 
-/** Resolves with the reasons why the run does not count. */
-type Load = (meter: Meter) => Promise<readonly string[]>;
-
 interface Case {
+  /** What `--only` is matched with. */
   readonly name: string;
-  readonly inFlight: number;
-  /** Cases with the same key run much the same code in the members. */
-  readonly warms: unknown;
   /** Called once for each side, before the runs. */
-  readonly prepare?: (address: string) => Promise<void>;
-  readonly synod: Load;
-  readonly etcd: Load;
+  readonly prepare?: (store: Store) => Promise<void>;
+  readonly run: (side: Started, seconds: number) => Promise<Run>;
 }
 
-type Sides = Readonly<Record<'synod' | 'etcd', Side>>;
+/** What all cases of one comparison share. */
+interface Comparison {
+  readonly options: BenchOptions;
+  readonly signal: AbortSignal;
+  /** Starts a side on an empty folder. */
+  readonly start: (name: SideName) => Promise<Started>;
+  /** Takes the runs of a case when all are done. */
+  readonly report: (name: string, runs: Readonly<Record<SideName, readonly Run[]>>, faults?: string[]) => void;
+}
+
+const SIDES = ['synod', 'etcd'] as const;
+type SideName = (typeof SIDES)[number];
 
 /** From the first answers until a run is measured. */
 const SETTLE_MS = 200;
 const SILENCE_MS_MAX = 60_000;
-/** A case without a goal gets this part of `--seconds`, and at most so many pairs. */
-const OTHERS = { part: 1 / 3, pairs: 3 };
+/** Go compiles nothing while it runs, so etcd gets this part of a warm-up. */
+const WARM_UP_PART = { synod: 1, etcd: 0.1 };
 
 /** `folder`: an empty one, on the disk that is measured. */
 export async function measureCompare(
@@ -49,197 +53,199 @@ export async function measureCompare(
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<CompareResult> {
+  const { only, quick, tls, h2load, seconds, pairs } = options;
+  const isWanted = ({ name }: Case): boolean => only?.test(name) ?? !(quick && name.startsWith('gap'));
+  const fresh = h2load ? [] : freshCases(options, signal).filter(isWanted);
+  const warm = (h2load ? H2LOAD_CASES : WARM_CASES).filter(isWanted);
+  if (fresh.length + warm.length === 0) throw noCase(only);
   const { path, version } = etcdProgram(options.etcd, say);
   say(`The other side is etcd ${version}.`);
-  const cases = await withSides(folder, path, signal, (sides, target) => measureCases(sides, target, options, say));
-  const withGaps = options.only?.test('gap') ?? !options.quick;
-  if (cases.length === 0 && !withGaps) throw noCase(options.only);
-  // On clusters of their own, whose members have little to read when they start again.
-  const gaps = withGaps ? await measureGaps({ folder, etcd: path, rounds: options.pairs, signal, say }) : [];
-  const { seconds, pairs, firstWarmUpSeconds } = options;
-  return { etcdVersion: version, seconds, pairs, firstWarmUpSeconds, cases, gaps };
+  const cases: Pairs[] = [];
+  const comparison: Comparison = {
+    options,
+    signal,
+    start: (name) => {
+      const data = mkdtempSync(join(folder, `${name}-`));
+      return name === 'synod' ? startSynod(data, tls, signal) : startEtcd(path, data, tls);
+    },
+    report: (name, runs, earlier = []) => {
+      const faults = SIDES.flatMap((side) => runs[side].flatMap((run) => run.faults.map((why) => `${side}: ${why}`)));
+      const measured = { name, ...runs, faults: [...earlier, ...faults] };
+      cases.push(measured);
+      for (const [work, , , synod, etcd, ratio, , verdict] of goalRows([measured]))
+        say(`  ${work}: ${synod}, etcd ${etcd}, ratio ${ratio}, ${verdict}`);
+    },
+  };
+  if (warm.length > 0) await measureWarm(warm, comparison);
+  if (fresh.length > 0) await measureFresh(fresh, comparison);
+  return { etcdVersion: version, seconds, pairs, tls, h2load, cases };
 }
 
-async function withSides<T>(
-  folder: string,
-  program: string,
-  signal: AbortSignal,
-  use: (sides: Sides, target: Target) => Promise<T>,
-): Promise<T> {
-  const ends: (() => unknown)[] = [];
+/** Who runs when. The order changes with each pair, so that what drifts hurts both alike. */
+function turns(pairs: number): SideName[] {
+  return Array.from({ length: pairs }, (_, pair) => (pair % 2 === 0 ? SIDES : SIDES.toReversed())).flat();
+}
+
+/** One cluster of each side for all cases. The one that is not measured is paused, so that it takes no processor. */
+async function measureWarm(cases: readonly Case[], { options, signal, start, report }: Comparison): Promise<void> {
+  const sides = new Map<SideName, Started>();
+  const on = async <T>(name: SideName, work: (side: Started) => Promise<T>): Promise<T> => {
+    for (const [each, side] of sides) side.signal(each === name ? 'SIGCONT' : 'SIGSTOP');
+    const side = sides.get(name) ?? (await start(name));
+    sides.set(name, side);
+    await unlessAborted(signal, untilServed(side));
+    return unlessAborted(signal, work(side));
+  };
   try {
-    const cluster = await startCluster({ data: join(folder, 'synod'), portBase: 'free', signal });
-    const target = new Target(cluster);
-    ends.push(
-      () => cluster.stop(),
-      () => target.close(),
-    );
-    const claim = await claimPortBase();
-    ends.push(() => claim.release());
-    mkdirSync(join(folder, 'etcd'));
-    const etcd = await Etcd.start(program, join(folder, 'etcd'), claim.ports.slice(0, 6), true);
-    ends.push(() => etcd.stop());
-    const sides = { synod: synodSide(cluster), etcd: etcdSide(etcd) };
-    return await unlessAborted(signal, use(sides, target));
+    const faults: string[] = [];
+    const warmUp = async (name: SideName, { run }: Case, seconds: number): Promise<void> => {
+      const found = await on(name, (side) => run(side, seconds * WARM_UP_PART[name]));
+      faults.push(...found.faults.map((fault) => `${name}, while it was warmed: ${fault}`));
+    };
+    for (const name of SIDES) {
+      await on(name, async (side) => loads.prepareStore(await side.store()));
+      // Node optimises what runs once for each batch only after seconds of use, and soonest with few in flight.
+      await warmUp(name, storeCase('', loads.PUT, 10), options.firstWarmUpSeconds);
+    }
+    for (const each of cases) {
+      for (const name of SIDES.toReversed()) {
+        await on(name, async (side) => each.prepare?.(await side.store()));
+        if (options.warmUpSeconds > 0) await warmUp(name, each, options.warmUpSeconds);
+      }
+      const runs = { synod: [] as Run[], etcd: [] as Run[] };
+      for (const name of turns(options.pairs))
+        runs[name].push(await on(name, (side) => each.run(side, options.seconds)));
+      report(each.name, runs, faults.splice(0));
+    }
   } finally {
-    for (const end of ends.toReversed()) await end();
+    for (const side of sides.values()) await side.stop();
   }
 }
 
-function casesOf(sides: Sides, target: Target): Case[] {
-  const onBoth = (
-    load: (addresses: readonly string[], meter: Meter) => Promise<string[]>,
-  ): Pick<Case, keyof Sides> => ({
-    synod: async (meter) => load(await sides.synod.addresses(), meter),
-    etcd: async (meter) => load(await sides.etcd.addresses(), meter),
-  });
-  /** `members`: how many of them are called. Default: all. */
-  const store = (name: string, operation: Operation, inFlight = 1_000, members?: number): Case => ({
-    name,
-    inFlight,
-    warms: operation,
-    ...onBoth((addresses, meter) => loads.storeLoad(addresses.slice(0, members), operation, inFlight, meter)),
-  });
-  /** Beside etcd's puts. One log for all runs, so that its leader stays; each run is checked from where the log ended before. */
-  const native = (name: string, log: string, load: (log: string, meter: Meter) => Promise<Claimed[]>): Case => ({
-    ...store(name, loads.PUT),
-    warms: log,
-    synod: async (meter) => {
-      const from = Math.min(...(await target.progress(log)).applied);
-      return (await target.verify(log, await load(log, meter), from)).faults;
+/** A new cluster for each turn, alone on the machine. */
+async function measureFresh(cases: readonly Case[], { options, signal, start, report }: Comparison): Promise<void> {
+  const all = cases.map((each) => ({ each, runs: { synod: [] as Run[], etcd: [] as Run[] } }));
+  for (const name of turns(options.pairs)) {
+    const side = await start(name);
+    try {
+      for (const { each, runs } of all) runs[name].push(await unlessAborted(signal, each.run(side, options.seconds)));
+    } finally {
+      await side.stop();
+    }
+  }
+  for (const { each, runs } of all) report(each.name, runs);
+}
+
+function freshCases({ warmUpSeconds }: BenchOptions, signal: AbortSignal): Case[] {
+  const idle = async (side: Side, seconds: number): Promise<Run> => {
+    await wait(1_000 * warmUpSeconds);
+    const cores = watchCores(side);
+    await wait(2_000 * seconds);
+    return { cores: cores(), bytes: sumOver(side, proportionalBytesOf), faults: [] };
+  };
+  const gap = (death: Death): Case => ({
+    name: `gap ${death}`,
+    run: async (side) => {
+      const { ms, faults } = await measureGap(side, { death, isWholeHost: false, prefix: `${death}/`, signal });
+      return { meanMs: ms, faults };
     },
   });
-  const proposers = target.cluster.addresses('proposer');
-  let manyGets: Operation | undefined;
-  const curve = [1_000, 300, 100, 10, 1];
   return [
-    ...curve.map((inFlight) => store(NAMES.put, loads.PUT, inFlight)),
-    store('put at one member', loads.PUT, 1_000, 1),
-    ...curve.map((inFlight) => store(NAMES.get, loads.GET, inFlight)),
-    store('serializable get', loads.SERIALIZABLE_GET),
-    store('one put, four gets', loads.MIXED),
-    store('transaction', loads.TRANSACTION),
-    store('lease renewal', loads.RENEWAL),
-    { name: 'change for 1,000 watchers', inFlight: 1, warms: loads.watchersLoad, ...onBoth(loads.watchersLoad) },
-    native(NAMES.propose, 'bench-unary', (log, meter) => loads.proposeLoad(proposers, log, 1_000, meter)),
-    native(NAMES.stream, 'bench-stream', (log, meter) => loads.streamLoad(proposers, log, meter)),
-    // The last one, so that no other case finds a larger store.
-    {
-      name: `${NAMES.get} of ${count(loads.MANY_KEYS)} keys`,
-      inFlight: 1_000,
-      warms: loads.getsOfManyKeys,
-      prepare: loads.prepareManyKeys,
-      ...onBoth((addresses, meter) => loads.storeLoad(addresses, (manyGets ??= loads.getsOfManyKeys()), 1_000, meter)),
-    },
+    { name: 'ready', run: ({ readyMs }) => Promise.resolve({ meanMs: readyMs, faults: [] }) },
+    { name: 'idle', run: idle },
+    gap('killed'),
+    gap('vanished'),
   ];
 }
 
-async function measureCases(
-  sides: Sides,
-  target: Target,
-  options: BenchOptions,
-  say: (line: string) => void,
-): Promise<Pairs[]> {
-  const titleOf = ({ name, inFlight }: Case): string => `${name} ${inFlight}`;
-  const wanted = casesOf(sides, target).filter(
-    (each) => options.only?.test(titleOf(each)) ?? (!options.quick || hasGoal(each)),
-  );
-  if (wanted.length === 0) return [];
-  await prepareBoth(sides, loads.prepareStore);
-  say('Warming up …');
-  const firstFaults = await warmUp(sides, options.firstWarmUpSeconds);
-  const warm = new Set<unknown>();
-  const results: Pairs[] = [];
-  for (const each of wanted) {
-    const { name, inFlight, warms, prepare } = each;
-    const faults = each === wanted[0] ? firstFaults : [];
-    if (prepare !== undefined) await prepareBoth(sides, prepare);
-    const run = async (side: keyof Sides, seconds: number): Promise<Clock> => {
-      const clock = new Clock(sides[side], seconds);
-      faults.push(...(await each[side](clock)).map((fault) => `${side}: ${fault}`));
-      return clock;
+function storeCase(name: string, operation: Operation, pace: Pace): Case {
+  return { name, run: metered((store, meter) => loads.storeLoad(store, operation, pace, meter)) };
+}
+
+/** Beside etcd's puts. One log for all runs; each run is checked from where the log ended before. */
+function nativeCase(name: string, load: typeof loads.streamLoad): Case {
+  const log = `bench-${name.toLowerCase()}`;
+  const run: Case['run'] = async (side, seconds) => {
+    if (side.cluster === undefined) return storeCase(name, loads.PUT, 1_000).run(side, seconds);
+    const target = new Target(side.cluster);
+    const propose = (meter: Meter): Promise<Claimed[]> =>
+      load(target.cluster.addresses('proposer'), log, meter, target.cluster.tls);
+    try {
+      const from = Math.min(...(await target.progress(log)).applied);
+      const checked = metered(async (_, meter) => (await target.verify(log, await propose(meter), from)).faults);
+      return await checked(side, seconds);
+    } finally {
+      target.close();
+    }
+  };
+  return { name, run };
+}
+
+function listCase(name: string, keysInPage?: number): Case {
+  return {
+    name,
+    prepare: prepareManyKeys,
+    run: async (side, seconds) => listMany(await side.store(), seconds, keysInPage),
+  };
+}
+
+/** Those that make a store larger come late, and `txn`, which changes the values, after the gets. */
+const WARM_CASES: readonly Case[] = [
+  ...[1_000, 100, 10, 1].map((inFlight) => storeCase(`put ${inFlight}`, loads.PUT, inFlight)),
+  storeCase('steady', loads.PUT, { perSecond: 150 }),
+  ...[1_000, 100, 1].map((inFlight) => storeCase(`get ${inFlight}`, loads.GET, inFlight)),
+  { name: 'watchers', run: metered(loads.watchersLoad, loads.WATCHERS) },
+  nativeCase('Propose', loads.proposeLoad),
+  nativeCase('ProposeStream', loads.streamLoad),
+  storeCase('txn', loads.UPDATE, 100),
+  listCase('list'),
+  listCase('pages', 500),
+  { name: 'delete', run: async (side) => deleteMany(await side.store()) },
+  { ...storeCase('renewals', loads.RENEWAL, 1_000), prepare: loads.prepareLeases },
+];
+
+const H2LOAD_CASES: readonly Case[] = [
+  ...[1_000, 100, 10, 1].map((inFlight) => ['put', inFlight] as const),
+  ...[1_000, 1].map((inFlight) => ['get', inFlight] as const),
+].map(([call, inFlight]) => ({
+  name: `${call} ${inFlight}`,
+  run: async (side, seconds) => underH2load(await side.store(), call, inFlight, seconds),
+}));
+
+/**
+ * Lets a load settle, and then measures it for some seconds, or until its first answer if that takes longer. The load
+ * resolves with the reasons why the run does not count. `each`: how many things one of its answers stands for.
+ */
+function metered(load: (store: Store, meter: Meter) => Promise<readonly string[]>, each = 1): Case['run'] {
+  return async (side, seconds) => {
+    const latency = new Histogram();
+    let isMeasuring = false;
+    let rates = {};
+    const hold = async (): Promise<void> => {
+      await wait(SETTLE_MS);
+      const [cores, began] = [watchCores(side), performance.now()];
+      isMeasuring = true;
+      await wait(1_000 * seconds);
+      while (latency.count === 0 && performance.now() - began < SILENCE_MS_MAX) await wait(10);
+      isMeasuring = false;
+      rates = { perSecond: (1_000 * latency.count) / (performance.now() - began), cores: cores() };
     };
-    // Node optimises code only after seconds of use, and one caller alone runs other code than a thousand do.
-    if (hasGoal(each) || !warm.has(warms))
-      for (const side of ['synod', 'etcd'] as const) await run(side, options.warmUpSeconds);
-    warm.add(warms);
-    const seconds = options.seconds * (hasGoal(each) ? 1 : OTHERS.part);
-    const pairs = hasGoal(each) ? options.pairs : Math.min(options.pairs, OTHERS.pairs);
-    const figures = { synod: [] as Figures[], etcd: [] as Figures[] };
-    for (let pair = 0; pair < pairs; pair++)
-      // The order changes each time, so that what drifts hurts both alike.
-      for (const side of pair % 2 === 0 ? (['synod', 'etcd'] as const) : (['etcd', 'synod'] as const))
-        figures[side].push((await run(side, seconds)).figures());
-    results.push({ name, inFlight, ...figures, faults });
-    const rates = (runs: readonly Figures[]): string => runs.map(({ perSecond }) => perSecond.toFixed(0)).join(', ');
-    say(`  ${titleOf(each)}: ${rates(figures.synod)} a second, etcd ${rates(figures.etcd)}`);
-  }
-  return results;
-}
-
-async function prepareBoth({ synod, etcd }: Sides, prepare: (address: string) => Promise<void>): Promise<void> {
-  for (const side of [synod, etcd]) await prepare((await side.addresses())[0] ?? '');
-}
-
-/** Synod's members need about 15 s of writes in all until Node has optimised what runs once for each batch. Resolves with faults. */
-async function warmUp(sides: Sides, seconds: number): Promise<string[]> {
-  const faults: string[] = [];
-  for (const [name, side] of Object.entries(sides)) {
-    const found = await loads.storeLoad(
-      await side.addresses(),
-      loads.PUT,
-      FIRST_WARM_UP_IN_FLIGHT,
-      new Clock(side, seconds),
-    );
-    faults.push(...found.map((fault) => `${name}, while it was warmed: ${fault}`));
-  }
-  return faults;
-}
-
-/** Lets a load settle, and then measures it for some seconds, or until its first answer if that takes longer. */
-class Clock implements Meter {
-  readonly #side: Side;
-  readonly #seconds: number;
-  readonly #latency = new Histogram();
-  #isMeasuring = false;
-  #spent = { ms: 0, membersUs: 0, generatorUs: 0 };
-
-  constructor(side: Side, seconds: number) {
-    this.#side = side;
-    this.#seconds = seconds;
-  }
-
-  answered(ms: number): void {
-    if (this.#isMeasuring) this.#latency.add(ms);
-  }
-
-  async hold(): Promise<void> {
-    await wait(SETTLE_MS);
-    const [members, generator, began] = [this.#membersUs(), process.cpuUsage(), performance.now()];
-    this.#isMeasuring = true;
-    await wait(1_000 * this.#seconds);
-    while (this.#latency.count === 0 && performance.now() - began < SILENCE_MS_MAX) await wait(10);
-    this.#isMeasuring = false;
-    const ms = performance.now() - began;
-    const { user, system } = process.cpuUsage(generator);
-    this.#spent = { ms, membersUs: this.#membersUs() - members, generatorUs: user + system };
-  }
-
-  figures(): Figures {
-    const { count, meanMs } = this.#latency;
-    if (count === 0) throw new Error(`nothing was answered within ${SILENCE_MS_MAX} ms`);
-    const { ms, membersUs, generatorUs } = this.#spent;
-    return {
-      perSecond: (1_000 * count) / ms,
-      meanMs,
-      p50Ms: this.#latency.percentileMs(0.5),
-      p99Ms: this.#latency.percentileMs(0.99),
-      membersUs: membersUs / count,
-      generatorUs: generatorUs / count,
+    const answered = (ms: number): void => {
+      if (isMeasuring) latency.add(ms, each);
     };
-  }
+    const faults = await load(await side.store(), { hold, answered });
+    if (latency.count === 0) throw new Error(`nothing was answered within ${SILENCE_MS_MAX} ms`);
+    const [p50Ms, p99Ms] = [latency.percentileMs(0.5), latency.percentileMs(0.99)];
+    return { ...rates, meanMs: latency.meanMs, p50Ms, p99Ms, faults };
+  };
+}
 
-  #membersUs(): number {
-    return 1e6 * this.#side.pids().reduce<number>((sum, pid) => sum + usageOf(pid).cpuSeconds, 0);
-  }
+/** Returns a function that says how many cores the members have kept busy since. */
+function watchCores(side: Side): () => number {
+  const [before, began] = [sumOver(side, cpuUsOf), performance.now()];
+  return () => (sumOver(side, cpuUsOf) - before) / 1_000 / (performance.now() - began);
+}
+
+function sumOver(side: Side, of: (pid: number | undefined) => number): number {
+  return side.pids().reduce<number>((sum, pid) => sum + of(pid), 0);
 }

@@ -9,48 +9,19 @@
  * root: its connections stay open, and nothing more comes over them. Unlike a host that is gone, its kernel still acknowledges packets and
  * accepts connections. Both sides detect a dead leader by missing heartbeats, which are missing either way.
  *
- * etcd loses its leading member. Synod is measured twice: it loses the leading proposer, and it loses all that one of three hosts holds,
- * which is that proposer, a learner and an acceptor (another acceptor in each round).
+ * etcd loses its leading member. Synod loses the leading proposer, or all that one of three hosts holds, which is that
+ * proposer, a learner and an acceptor.
  */
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { startCluster } from '../../services/local/cluster.ts';
-import { claimPortBase } from '../../services/local/layout.ts';
+import { securedBy } from '../../shared/client/tls.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
-import { Etcd } from '../support/etcd.ts';
-import { etcdSide, synodSide } from './sides.ts';
-import type { Side, Victim } from './sides.ts';
+import type { Side, Store, Victim } from './sides.ts';
 import { checkVersions } from './versions.ts';
 import { unlessAborted, wait } from './workers.ts';
 
 export type Death = 'killed' | 'vanished';
-
-/** The gaps after one kind of death, in milliseconds, round by round. */
-export interface Gaps {
-  readonly death: Death;
-  /** Synod loses the leading proposer. */
-  readonly synod: readonly number[];
-  /** Synod loses the leading proposer, an acceptor and a learner. */
-  readonly synodHost: readonly number[];
-  readonly etcd: readonly number[];
-  /** Acknowledged writes that are not there, or there twice. */
-  readonly faults: readonly string[];
-}
-
-export interface GapOptions {
-  /** An empty folder, on the disk that is measured. */
-  readonly folder: string;
-  /** The path of etcd's program. */
-  readonly etcd: string;
-  /** Deaths of each kind on each side. */
-  readonly rounds: number;
-  /** Ends the measurement, which then throws. */
-  readonly signal: AbortSignal;
-  readonly say: (line: string) => void;
-}
 
 export interface Round {
   readonly death: Death;
@@ -69,48 +40,14 @@ const WAIT_MS_MAX = 120_000;
 const PUT = { timeoutMs: WAIT_MS_MAX };
 const VALUE = new Uint8Array(64).fill(0x61);
 
-/** Starts both clusters, measures them in turn, and stops them. Throws if a side answers no put for 120 s. */
-export async function measureGaps({ folder, etcd: program, rounds, signal, say }: GapOptions): Promise<Gaps[]> {
-  const stops: (() => Promise<void>)[] = [];
-  try {
-    const ports = await claimPortBase();
-    stops.push(() => ports.release());
-    const cluster = await startCluster({ data: join(folder, 'gaps-synod'), portBase: 'free', restart: false, signal });
-    stops.push(() => cluster.stop());
-    mkdirSync(join(folder, 'gaps-etcd'));
-    const etcd = await Etcd.start(program, join(folder, 'gaps-etcd'), ports.ports.slice(0, 6), true);
-    stops.push(() => etcd.stop());
-    const sides = { synod: synodSide(cluster), synodHost: synodSide(cluster), etcd: etcdSide(etcd) };
-    const all: Gaps[] = [];
-    for (const death of ['killed', 'vanished'] as const) {
-      const gaps = { synod: [] as number[], synodHost: [] as number[], etcd: [] as number[] };
-      const faults: string[] = [];
-      for (let round = 1; round <= rounds; round++) {
-        for (const name of ['synod', 'etcd', 'synodHost'] as const) {
-          const prefix = `${death}/${name}/${round}/`;
-          const measured = await measureGap(sides[name], { death, isWholeHost: name !== 'synod', prefix, signal });
-          gaps[name].push(measured.ms);
-          faults.push(...measured.faults.map((fault) => `${name}: ${fault}`));
-        }
-        const [alone, host, theirs] = [gaps.synod, gaps.synodHost, gaps.etcd].map((each) => each.at(-1)?.toFixed(0));
-        say(`  leader ${death}, ${round} of ${rounds}: ${alone} ms, with its whole host ${host} ms, etcd ${theirs} ms`);
-      }
-      all.push({ death, ...gaps, faults });
-    }
-    return all;
-  } finally {
-    for (const stop of stops.toReversed()) await stop();
-  }
-}
-
 /** One death, after which the cluster is whole again. If it throws, as after an abort, the victim stays dead. */
 export async function measureGap(
   side: Side,
   { death, isWholeHost, prefix, signal }: Round,
 ): Promise<{ ms: number; faults: string[] }> {
   const step = <T>(work: Promise<T>): Promise<T> => unlessAborted(signal, work);
-  const addresses = await step(side.addresses());
-  const writer = new Writer(addresses, prefix);
+  const store = await step(side.store());
+  const writer = new Writer(store, prefix);
   let victim: Victim | undefined;
   let ms: number;
   try {
@@ -132,7 +69,7 @@ export async function measureGap(
     ms,
     faults: await step(
       checkVersions(
-        addresses,
+        store,
         keys,
         keys.map(() => 1),
       ),
@@ -149,8 +86,8 @@ class Writer {
   #deadline: NodeJS.Timeout | undefined;
   #onAnswer: (member: Connection, beganAt: number) => void = () => undefined;
 
-  constructor(addresses: readonly string[], prefix: string) {
-    this.#all = this.#used = addresses.map((address) => connect(address));
+  constructor({ addresses, tls }: Store, prefix: string) {
+    this.#all = this.#used = addresses.map((address) => connect(address, { secured: securedBy(tls) }));
     let count = 0;
     this.#timer = setInterval(() => {
       count++;

@@ -1,172 +1,133 @@
 /** What Synod aims for beside etcd, and the results of `bench compare` as Markdown and as a plot. */
-import type { Gaps } from './gaps.ts';
 import { median } from './histogram.ts';
-import { KEYS } from './loads.ts';
 import { plot } from './plot.ts';
 import type { Panel } from './plot.ts';
-import { count, ms } from './report.ts';
+import { count, mib, ms } from './report.ts';
 
-/** One side in one run. */
+/** What was measured of one side in one run. */
 export interface Figures {
-  readonly perSecond: number;
-  readonly meanMs: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** Processor time for each answer, in microseconds: of all members, and of the process that makes the load. */
-  readonly membersUs: number;
-  readonly generatorUs: number;
+  readonly perSecond?: number;
+  readonly meanMs?: number;
+  readonly p50Ms?: number;
+  readonly p99Ms?: number;
+  /** Of all members together: processor time for each second, and proportional memory. */
+  readonly cores?: number;
+  readonly bytes?: number;
+}
+
+export interface Run extends Figures {
+  /** Wrong answers, and acknowledged writes that are not there, or there twice. */
+  readonly faults: readonly string[];
 }
 
 /** The runs of one case. Those at the same place of `synod` and `etcd` are a pair. */
 export interface Pairs {
   readonly name: string;
-  readonly inFlight: number;
   readonly synod: readonly Figures[];
   readonly etcd: readonly Figures[];
-  /** Wrong answers, and acknowledged writes that are not there, or there twice. */
+  /** Of all its runs, and of its warm-up. */
   readonly faults: readonly string[];
 }
 
 export interface CompareResult {
   readonly etcdVersion: string;
-  /** Of a case that has a goal. */
   readonly seconds: number;
   readonly pairs: number;
-  /** Of puts on each side, before the first case. */
-  readonly firstWarmUpSeconds: number;
+  readonly tls: boolean;
+  readonly h2load: boolean;
   readonly cases: readonly Pairs[];
-  readonly gaps: readonly Gaps[];
 }
 
-interface Goal {
-  readonly title: string;
-  readonly name: string;
-  readonly inFlight: number;
-  readonly of: 'perSecond' | 'meanMs' | 'p99Ms';
-  /** Synod to etcd: the least for a rate, the most for a time. */
-  readonly ratio: number;
-}
-
-export const NAMES = { put: 'put', get: 'linearizable get', propose: 'Propose', stream: 'ProposeStream' } as const;
-
-/** Node optimises the code that runs once for each batch soonest with this many puts in flight. */
-export const FIRST_WARM_UP_IN_FLIGHT = 10;
+/**
+ * `≥`: the ratio is one of speeds, so of times it is etcd's to Synod's. `≤`: it is Synod's figure to etcd's.
+ * `itself ≤`: the limits are for Synod's figure, and not for the ratio.
+ */
+type Bound = '≥' | '≤' | 'itself ≤';
+type Goal = readonly [work: string, name: string, of: keyof Figures, bound: Bound, must: number | null, goal: number];
 
 const GOALS: readonly Goal[] = [
-  { title: 'put, 1,000 in flight', name: NAMES.put, inFlight: 1_000, of: 'perSecond', ratio: 1.5 },
-  { title: 'put, 100 in flight', name: NAMES.put, inFlight: 100, of: 'perSecond', ratio: 1.5 },
-  { title: 'put, 100 in flight: p99', name: NAMES.put, inFlight: 100, of: 'p99Ms', ratio: 1 },
-  { title: 'put, one client alone: mean', name: NAMES.put, inFlight: 1, of: 'meanMs', ratio: 1 },
-  { title: 'linearizable get, 1,000 in flight', name: NAMES.get, inFlight: 1_000, of: 'perSecond', ratio: 1.5 },
-  { title: '`Propose`, 1,000 in flight', name: NAMES.propose, inFlight: 1_000, of: 'perSecond', ratio: 3 },
-  { title: '`ProposeStream`', name: NAMES.stream, inFlight: 1_000, of: 'perSecond', ratio: 10 },
+  ['put, one client: latency', 'put 1', 'meanMs', '≤', 1.5, 1],
+  ['puts, 10 in flight', 'put 10', 'perSecond', '≥', 1, 2],
+  ['puts, 100 in flight', 'put 100', 'perSecond', '≥', 1.5, 2],
+  ['puts, 100 in flight: p99', 'put 100', 'p99Ms', '≤', null, 1],
+  ['puts, 1,000 in flight', 'put 1000', 'perSecond', '≥', 1.5, 2],
+  ['puts, 1,000 in flight: p99', 'put 1000', 'p99Ms', '≤', null, 1],
+  ['`Txn` on `mod_revision`, 4 KB, 100 in flight', 'txn', 'perSecond', '≥', 1.2, 2],
+  ['linearizable gets, one client', 'get 1', 'perSecond', '≥', 1, 1.2],
+  ['linearizable gets, 1,000 in flight', 'get 1000', 'perSecond', '≥', 1.5, 2.5],
+  ['list of 100,000 keys, whole: speed', 'list', 'meanMs', '≥', 1, 2],
+  ['list of 100,000 keys, in pages of 500: speed', 'pages', 'meanMs', '≥', 1, 2],
+  ['delete of 100,000 keys: speed', 'delete', 'meanMs', '≥', 0.7, 1],
+  ['renewals of 20,000 leases', 'renewals', 'perSecond', '≥', 0.5, 1],
+  ['events to 1,000 watchers', 'watchers', 'perSecond', '≥', 1.2, 2],
+  ["`Propose`, beside etcd's puts", 'Propose', 'perSecond', '≥', 2.5, 4],
+  ["`ProposeStream`, beside etcd's puts", 'ProposeStream', 'perSecond', '≥', 8, 15],
+  ['processor time at 150 puts a second', 'steady', 'cores', '≤', 1.5, 1],
+  ['processor time when idle', 'idle', 'cores', '≤', 3, 1.5],
+  ['gap after `kill -9` of the leader', 'gap killed', 'meanMs', '≤', 0.063, 0.03],
+  ['gap after silence of the leader', 'gap vanished', 'meanMs', '≤', 0.5, 0.3],
+  ['memory when idle, proportional', 'idle', 'bytes', 'itself ≤', null, 228 * 2 ** 20],
+  ['time from the start to ready', 'ready', 'meanMs', 'itself ≤', null, 4_000],
 ];
 
-const GAP_GOALS = {
-  killed: { title: 'gap after kill -9', ratio: 0.05 },
-  vanished: { title: 'gap after silence (SIGSTOP)', ratio: 0.5 },
-} as const;
+const TEXTS: Readonly<Record<keyof Figures, (figure: number) => string>> = {
+  perSecond: (figure) => `${count(figure)}/s`,
+  meanMs: ms,
+  p50Ms: ms,
+  p99Ms: ms,
+  cores: (figure) => `${figure.toFixed(3)} cores`,
+  bytes: mib,
+};
 
-export function hasGoal({ name, inFlight }: Pick<Pairs, 'name' | 'inFlight'>): boolean {
-  return GOALS.some((goal) => goal.name === name && goal.inFlight === inFlight);
+/** A row for each goal that was measured: work, must, goal, both medians, the ratio and its range, and the verdict. */
+export function goalRows(cases: readonly Pairs[]): string[][] {
+  return GOALS.flatMap((goal) => {
+    const [, name, of] = goal;
+    const pairs = cases.find((each) => each.name === name);
+    return pairs?.synod[0]?.[of] === undefined ? [] : [rowOf(goal, pairs)];
+  });
 }
 
-/** One goal, with the figure of each run. */
-interface Line {
-  readonly title: string;
-  readonly isRate: boolean;
-  readonly ratio: number;
-  readonly synod: readonly number[];
-  readonly etcd: readonly number[];
-  readonly faults: readonly string[];
-}
-
-/** A row for each goal that was measured: work, goal, both medians, the median and the spread of the pairs' ratios, and the verdict. */
-export function goalRows({ cases, gaps }: CompareResult): string[][] {
-  const lines = GOALS.flatMap(({ title, name, inFlight, of, ratio }): Line[] =>
-    cases
-      .filter((each) => each.name === name && each.inFlight === inFlight)
-      .map(({ synod, etcd, faults }) => ({
-        title,
-        isRate: of === 'perSecond',
-        ratio,
-        synod: synod.map((run) => run[of]),
-        etcd: etcd.map((run) => run[of]),
-        faults,
-      })),
-  );
-  for (const { death, synod, synodHost, etcd, faults } of gaps) {
-    const { title, ratio } = GAP_GOALS[death];
-    const both = { isRate: false, ratio, etcd, faults };
-    lines.push(
-      { title: `${title} of the leader`, synod, ...both },
-      { title: `${title} of the leader's whole host`, synod: synodHost, ...both },
-    );
-  }
-  return lines.map(rowOf);
-}
-
-function rowOf({ title, isRate, ratio, synod, etcd, faults }: Line): string[] {
-  const ratios = ratiosOf(synod, etcd);
-  const isReached = isRate ? median(ratios) >= ratio : median(ratios) <= ratio;
-  const verdict = isReached ? 'yes' : '**no**';
+function rowOf([work, , of, bound, must, goal]: Goal, pairs: Pairs): string[] {
+  const [synod, etcd] = [figuresOf(pairs.synod, of), figuresOf(pairs.etcd, of)];
+  const isInverse = bound === '≥' && of !== 'perSecond';
+  const ratios = synod.map((own, pair) => (isInverse ? (etcd[pair] ?? NaN) / own : own / (etcd[pair] ?? NaN)));
+  const judged = median(bound === 'itself ≤' ? synod : ratios);
+  const reaches = (limit: number): boolean => (bound === '≥' ? judged >= limit : judged <= limit);
+  const limitText = (limit: number): string => (bound === 'itself ≤' ? `≤ ${TEXTS[of](limit)}` : `${bound} ${limit}`);
+  const ratioText = (ratio: number): string => ratio.toFixed(ratio < 0.1 ? 3 : 2);
+  const missed = must === null || reaches(must) ? 'goal missed' : '**must missed**';
+  const verdict = reaches(goal) ? 'goal reached' : missed;
   return [
-    title,
-    `${isRate ? '≥' : '≤'} ${ratio}`,
-    ...[synod, etcd].map((runs) => (isRate ? `${count(median(runs))}/s` : ms(median(runs)))),
-    ...ratioCells(ratios),
-    faults.length === 0 ? verdict : '**does not count**',
+    work,
+    must === null ? '' : limitText(must),
+    limitText(goal),
+    TEXTS[of](median(synod)),
+    TEXTS[of](median(etcd)),
+    ratioText(median(ratios)),
+    `${ratioText(Math.min(...ratios))} – ${ratioText(Math.max(...ratios))}`,
+    pairs.faults.length === 0 ? verdict : '**does not count**',
   ];
 }
 
-function ratiosOf(synod: readonly number[], etcd: readonly number[]): number[] {
-  return synod.map((figure, pair) => figure / (etcd[pair] ?? NaN));
+function figuresOf(runs: readonly Figures[], of: keyof Figures): number[] {
+  return runs.map((run) => run[of] ?? NaN);
 }
 
-function ratioCells(ratios: readonly number[]): string[] {
-  const text = (ratio: number): string => ratio.toFixed(ratio < 0.1 ? 3 : 2);
-  return [text(median(ratios)), `${text(Math.min(...ratios))} – ${text(Math.max(...ratios))}`];
-}
-
-function caseRow({ name, inFlight, synod, etcd }: Pairs): string[] {
-  const both = (of: keyof Figures, text: (value: number) => string): string =>
-    [synod, etcd].map((runs) => text(median(runs.map((run) => run[of])))).join(' / ');
-  const rates = (runs: readonly Figures[]): number[] => runs.map(({ perSecond }) => perSecond);
+export function compareLines({ etcdVersion, seconds, pairs, tls, h2load, cases }: CompareResult): string[] {
   return [
-    name,
-    name === NAMES.stream ? '8,192 / 1,000' : count(inFlight),
-    both('perSecond', count),
-    ...ratioCells(ratiosOf(rates(synod), rates(etcd))),
-    both('p50Ms', ms),
-    both('p99Ms', ms),
-    both('membersUs', count),
-    both('generatorUs', count),
-  ];
-}
-
-export function compareLines(result: CompareResult): string[] {
-  const { etcdVersion, seconds, pairs, firstWarmUpSeconds, cases } = result;
-  return [
-    `Synod (three acceptors, two proposers, two learners) beside etcd ${etcdVersion} (three members), with values of 64 B. ` +
-      `Puts and gets go round ${count(KEYS)} keys, unless a case names another number. ` +
-      `Before the first case, each side is warmed with ${firstWarmUpSeconds} s of puts, ${FIRST_WARM_UP_IN_FLIGHT} in flight. ` +
+    `Synod (three acceptors, two proposers, three learners) beside etcd ${etcdVersion} (three members), ` +
+      `${tls ? 'with mutual TLS for clients and members' : 'without TLS'}, with values of 64 B. ` +
+      (h2load ? 'The calls come from h2load, all to one key. ' : 'Puts and gets go round 1,000 keys. ') +
       (pairs === 1
         ? `One pair of runs of ${seconds} s: the figures are rough, so do not rely on the verdicts.`
-        : `Medians of ${pairs} pairs of runs of ${seconds} s; a ratio is the median of the pairs' ratios, Synod to etcd.`),
+        : `Medians of ${pairs} pairs of runs of ${seconds} s; a ratio is the median of the pairs' ratios.`),
     '',
-    ...markdown(['work', 'goal', 'Synod', 'etcd', 'ratio', 'least – most', 'reached'], goalRows(result)),
+    ...markdown(['work', 'must', 'goal', 'Synod', 'etcd', 'ratio', 'range', 'verdict'], goalRows(cases)),
     '',
-    "`Propose` and `ProposeStream` stand beside etcd's puts with 1,000 in flight. `Propose` is one call for each value, half of them " +
-      'at each proposer. `ProposeStream` is 8 streams with up to 1,024 values in flight each, and up to 500 values in a message.',
-    "A gap is the time without an acknowledged put. etcd loses its leading member; Synod's whole host is a proposer, an acceptor and a learner.",
-    'Memory and disks: `npm run bench -- memory`. More learners and more stores: `npm run bench -- scale`.',
-    '',
-    'All cases, each cell as Synod / etcd. The last two columns are processor time for each answer. A case without a goal has up to three pairs, a third as long.',
-    '',
-    ...markdown(
-      ['call', 'in flight', 'a second', 'ratio', 'least – most', 'p50', 'p99', 'members, µs', 'generator, µs'],
-      cases.map(caseRow),
-    ),
+    "`Propose` and etcd's puts have 1,000 calls in flight; `ProposeStream` is 8 streams with up to 1,024 values in flight each.",
+    'A gap is the time without an acknowledged put: Synod loses its leading proposer, etcd its leading member.',
+    'Gaps, idle figures and the time until each member has answered a put are of new clusters, one at a time.',
   ];
 }
 
@@ -180,20 +141,26 @@ export function markdown(head: readonly string[], rows: readonly (readonly strin
 
 /** Throughput against latency of puts and of gets, with a point for each number of calls in flight. Undefined if neither was measured. */
 export function comparePlot({ cases }: CompareResult): string | undefined {
-  const panels = [NAMES.put, NAMES.get].flatMap((name) => {
-    const own = cases.filter((each) => each.name === name).sort((a, b) => a.inFlight - b.inFlight);
-    return own.length === 0 ? [] : [panelOf(own, 'p50Ms'), panelOf(own, 'p99Ms')];
+  const panels = (['put', 'get'] as const).flatMap((call) => {
+    const own = cases.filter(({ name, synod }) => name.startsWith(`${call} `) && synod[0]?.p50Ms !== undefined);
+    own.sort((a, b) => inFlightOf(a) - inFlightOf(b));
+    const title = `${call === 'get' ? 'linearizable get' : call}: ${own.map(inFlightOf).join(', ')} in flight`;
+    return own.length === 0 ? [] : [panelOf(title, own, 'p50Ms'), panelOf(title, own, 'p99Ms')];
   });
   return panels.length === 0 ? undefined : plot(panels, 2);
 }
 
-function panelOf(cases: readonly Pairs[], of: 'p50Ms' | 'p99Ms'): Panel {
+function inFlightOf({ name }: Pairs): number {
+  return Number(name.split(' ')[1]);
+}
+
+function panelOf(title: string, cases: readonly Pairs[], of: 'p50Ms' | 'p99Ms'): Panel {
   const pointOf = (runs: readonly Figures[]): [number, number] => [
-    median(runs.map((run) => run[of])),
-    median(runs.map(({ perSecond }) => perSecond)) / 1_000,
+    median(figuresOf(runs, of)),
+    median(figuresOf(runs, 'perSecond')) / 1_000,
   ];
   return {
-    title: `${cases[0]?.name ?? ''}: ${cases.map(({ inFlight }) => inFlight).join(', ')} in flight`,
+    title,
     x: `${of === 'p50Ms' ? 'median' : 'p99'} latency, ms`,
     y: 'thousand calls a second',
     isLogarithmic: true,

@@ -5,6 +5,7 @@
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import type { SecureContext } from 'node:tls';
 import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, PREFACE, WINDOW_BYTES } from '../../shared/rpc/server/frames.ts';
 import { eventually } from '../support/cluster.ts';
 import { wait } from './workers.ts';
@@ -12,6 +13,8 @@ import { wait } from './workers.ts';
 export interface Load {
   readonly port: number;
   readonly isTls: boolean;
+  /** With TLS: the certificate that it shows. Default: none. */
+  readonly secureContext?: SecureContext | undefined;
   /** One call with many messages, each of which is answered by one. */
   readonly isStream: boolean;
   /** Calls in flight; of a stream, messages. */
@@ -94,8 +97,9 @@ export class LoadConnection {
     this.#headers = new RequestHeaders(load.isTls);
     const to = { host: '127.0.0.1', port: load.port };
     this.#socket = load.isTls
-      ? connectTls({ ...to, ALPNProtocols: ['h2'], rejectUnauthorized: false })
-      : connect({ ...to, noDelay: true });
+      ? connectTls({ ...to, ALPNProtocols: ['h2'], rejectUnauthorized: false, secureContext: load.secureContext })
+      : connect(to);
+    this.#socket.setNoDelay();
     this.#socket.on('data', (bytes: Buffer) => {
       this.#read(bytes);
     });
@@ -209,7 +213,9 @@ export class LoadConnection {
 
   #sample(number: number, payload: Buffer, from?: number, to?: number): void {
     if (number % SAMPLE_EVERY !== 0 || this.#load.onSample === undefined) return;
-    this.#samples.set(number, [...(this.#samples.get(number) ?? []), payload.subarray(from, to)]);
+    const pieces = this.#samples.get(number) ?? [];
+    pieces.push(payload.subarray(from, to));
+    this.#samples.set(number, pieces);
   }
 
   #onEndOfCall(stream: number, headers: Buffer): void {

@@ -1,7 +1,9 @@
 /** The loads of `bench compare` and `bench memory`. Each one checks afterwards that what was acknowledged is there. */
+import { readFileSync } from 'node:fs';
+import { createSecureContext } from 'node:tls';
 import { portOf } from '../../services/local/layout.ts';
 import { connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
+import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
 import { framed } from '../../shared/rpc/server/output.ts';
 import {
   Compare_CompareResult,
@@ -19,9 +21,10 @@ import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_
 import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { STREAMS } from './cases.ts';
 import { allWork, drain, LoadConnection } from './load-connection.ts';
-import type { Request } from './load-connection.ts';
+import type { Load, Request } from './load-connection.ts';
 import { makeValue, markValue } from './messages.ts';
 import { at, CALL } from './sides.ts';
+import type { Store } from './sides.ts';
 import type { Claimed } from './target.ts';
 import { checkVersions, versionsAt } from './versions.ts';
 
@@ -46,37 +49,40 @@ export interface Call extends Request {
   readonly isRight?: (answer: Buffer) => boolean;
 }
 
+/** Calls in flight, of all connections together: at most CONNECTIONS, or a multiple of that. Or a steady rate on one. */
+export type Pace = number | { readonly perSecond: number };
+
 export const KEYS = 1_000;
-/** Far more than a learner keeps in its cache. */
-export const MANY_KEYS = 100_000;
-export const VALUE_BYTES = 64;
 export const CONNECTIONS = 10;
 export const WATCHERS = 1_000;
 
+const VALUE_BYTES = 64;
+const LEASES = 20_000;
+/** A steady load looks so often for calls that are due. */
+const PACE_MS = 2;
 const LEASE_SECONDS = 36_000n;
 /** After that, an event counts as lost. */
 const EVENT_MS_MAX = 30_000;
-const VALUE = new Uint8Array(VALUE_BYTES).fill(0x61);
+export const VALUE = Buffer.alloc(VALUE_BYTES, 'a');
 const numbers = Array.from({ length: KEYS }, (_, i) => i);
-const NAMES = numbers.map((number) => `bench/${String(number).padStart(4, '0')}`);
+export const NAMES = numbers.map((number) => `bench/${String(number).padStart(4, '0')}`);
 const keyOf = (number: number): Buffer => Buffer.from(NAMES[number] as string);
-const manyKeyOf = (number: number): Buffer => Buffer.from(`many/${String(number).padStart(6, '0')}`);
 
-function requestOf<T>(
+export function requestOf<T>(
   method: { readonly path: string; readonly requestSerialize: (request: T) => Buffer },
   request: T,
 ): Request {
   return { path: method.path, framed: framed(method.requestSerialize(request)) };
 }
 
-export function getOf(key: Buffer, serializable: boolean): Call {
+export function getOf(key: Buffer): Call {
   const isRight = (answer: Buffer): boolean => {
     const [found, ...more] = KVService.range.responseDeserialize(answer).kvs;
     return (
       found !== undefined && more.length === 0 && key.equals(found.key) && Buffer.compare(found.value, VALUE) === 0
     );
   };
-  return { ...requestOf(KVService.range, RangeRequest.fromPartial({ key, serializable })), isRight };
+  return { ...requestOf(KVService.range, RangeRequest.fromPartial({ key })), isRight };
 }
 
 export function renewalOf(ID: bigint): Call {
@@ -87,86 +93,100 @@ export function renewalOf(ID: bigint): Call {
   return { ...requestOf(LeaseService.leaseKeepAlive, { ID }), isRight };
 }
 
-const putOf = (key: Buffer): PutRequest => PutRequest.fromPartial({ key, value: VALUE });
-const putInTxn = (key: Buffer): RequestOp => ({ request: { $case: 'requestPut', value: putOf(key) } });
-const putAll = (keys: readonly Buffer[]): TxnRequest => ({ compare: [], success: keys.map(putInTxn), failure: [] });
-/** Puts a key if it exists, as all of them do. */
-const txnOf = (number: number): TxnRequest =>
-  TxnRequest.fromPartial({
+const putOf = (key: Buffer, value = VALUE): PutRequest => PutRequest.fromPartial({ key, value });
+const inTxn = (value: PutRequest): RequestOp => ({ request: { $case: 'requestPut', value } });
+
+/** One transaction that puts all these keys. */
+export function putAll(keys: readonly Buffer[]): Request {
+  return requestOf(KVService.txn, { compare: [], success: keys.map((key) => inTxn(putOf(key))), failure: [] });
+}
+
+/**
+ * As Kubernetes updates an object: compare its `mod_revision`, then put it, or else read it. It compares with 0, and
+ * not with the last revision, so that the generator need not decode each answer.
+ */
+export function updateOf(key: Buffer): Call {
+  const txn = TxnRequest.fromPartial({
     compare: [
       {
-        key: keyOf(number),
+        key,
         result: Compare_CompareResult.GREATER,
-        target: Compare_CompareTarget.CREATE,
-        targetUnion: { $case: 'createRevision', value: 0n },
+        target: Compare_CompareTarget.MOD,
+        targetUnion: { $case: 'modRevision', value: 0n },
       },
     ],
-    success: [putInTxn(keyOf(number))],
+    success: [inTxn(putOf(key, Buffer.alloc(4_096, 'a')))],
+    failure: [{ request: { $case: 'requestRange', value: RangeRequest.fromPartial({ key }) } }],
   });
+  return { ...requestOf(KVService.txn, txn), isRight: (answer) => KVService.txn.responseDeserialize(answer).succeeded };
+}
+
+const leaseIds = Array.from({ length: LEASES }, (_, i) => BigInt(i + 1));
 
 export const PUT: Operation = {
   calls: numbers.map((i) => ({ ...requestOf(KVService.put, putOf(keyOf(i))), puts: [i] })),
 };
-export const GET: Operation = { calls: numbers.map((i) => getOf(keyOf(i), false)) };
-export const SERIALIZABLE_GET: Operation = { calls: numbers.map((i) => getOf(keyOf(i), true)) };
-export const MIXED: Operation = { calls: numbers.map((i) => (i % 5 === 0 ? PUT : GET).calls[i]!) };
-export const TRANSACTION: Operation = {
-  calls: numbers.map((i) => ({ ...requestOf(KVService.txn, txnOf(i)), puts: [i] })),
-};
-export const RENEWAL: Operation = { isStream: true, calls: numbers.map((i) => renewalOf(BigInt(i + 1))) };
+export const GET: Operation = { calls: numbers.map((i) => getOf(keyOf(i))) };
+export const UPDATE: Operation = { calls: numbers.map((i) => ({ ...updateOf(keyOf(i)), puts: [i] })) };
+export const RENEWAL: Operation = { isStream: true, calls: leaseIds.map(renewalOf) };
 
 /** Transactions of so many puts each. */
 export function putsTogether(count: number): Operation {
   const callOf = (number: number): Call => {
     const puts = numbers.slice(0, count).map((i) => (number * count + i) % KEYS);
-    return { ...requestOf(KVService.txn, putAll(puts.map(keyOf))), puts };
+    return { ...putAll(puts.map(keyOf)), puts };
   };
   return { calls: numbers.map(callOf) };
 }
 
-/** Linearizable gets of the keys that `prepareManyKeys` makes. */
-export function getsOfManyKeys(): Operation {
-  return { calls: Array.from({ length: MANY_KEYS }, (_, i) => getOf(manyKeyOf(i), false)) };
+/** Makes all keys. */
+export async function prepareStore(store: Store): Promise<void> {
+  await callAll(store, PUT.calls, 100);
 }
 
-/** Makes MANY_KEYS further keys: 100 in a transaction, and 10 transactions at a time. */
-export function prepareManyKeys(address: string): Promise<void> {
-  return at(address, async (store) => {
-    const write = async (lane: number): Promise<void> => {
-      for (let from = 100 * lane; from < MANY_KEYS; from += 1_000)
-        await store.unary(KVService.txn, putAll(numbers.slice(0, 100).map((i) => manyKeyOf(from + i))), CALL);
+/** Grants the leases of RENEWAL. */
+export async function prepareLeases(store: Store): Promise<void> {
+  const grants = leaseIds.map((ID) => requestOf(LeaseService.leaseGrant, { ID, TTL: LEASE_SECONDS }));
+  await callAll(store, grants, 200);
+}
+
+/** How a connection reaches the member with this number, counted round and round. */
+function reach({ addresses, tls }: Store, number: number): Pick<Load, 'port' | 'isTls' | 'secureContext'> {
+  const read = (file: string | undefined): Buffer | undefined => (file === undefined ? file : readFileSync(file));
+  const secureContext = tls && createSecureContext({ cert: read(tls.cert), key: read(tls.key) });
+  return { port: portOf(addresses[number % addresses.length] as string), isTls: tls !== undefined, secureContext };
+}
+
+/** Makes each call once, on one connection. Resolves with a sample of the answers, the first among them, by number. */
+export function callAll(store: Store, calls: readonly Request[], inFlight: number): Promise<Map<number, Buffer>> {
+  const samples = new Map<number, Buffer>();
+  let connection: LoadConnection;
+  return new Promise<typeof samples>((resolve, reject) => {
+    const load: Load = {
+      ...reach(store, 0),
+      isStream: false,
+      inFlight,
+      calls: calls.length,
+      request: (number) => calls[number] as Request,
+      onSample: (number, answer) => samples.set(number, answer),
+      onAnswer: () => {
+        if (connection.answers === calls.length) resolve(samples);
+      },
     };
-    await Promise.all(numbers.slice(0, 10).map(write));
-  });
-}
-
-/** Makes all keys, and a lease for each call of a renewal. */
-export function prepareStore(address: string): Promise<void> {
-  return at(address, async (store) => {
-    for (let from = 0; from < KEYS; from += 100) {
-      const some = numbers.slice(from, from + 100);
-      await Promise.all(some.map((number) => store.unary(KVService.put, putOf(keyOf(number)), CALL)));
-      await Promise.all(
-        some.map((number) =>
-          store.unary(LeaseService.leaseGrant, { ID: BigInt(number + 1), TTL: LEASE_SECONDS }, CALL),
-        ),
-      );
-    }
-  });
+    connection = new LoadConnection(load, reject);
+  }).finally(() => connection.close());
 }
 
 /** Keeps calls in flight at a prepared store. Resolves with wrong answers, and with what the members lack of the acknowledged puts, or have too often. */
 export async function storeLoad(
-  addresses: readonly string[],
+  store: Store,
   { calls, isStream = false }: Operation,
-  inFlight: number,
+  pace: Pace,
   meter: Meter,
 ): Promise<string[]> {
-  const expected = await versionsAt(addresses[0] ?? '', NAMES);
-  // A run is too short for many keys. From the same start, each one would read what the one before has left in a cache.
-  const start = Math.floor(Math.random() * calls.length);
+  const expected = await versionsAt(store.addresses[0] ?? '', NAMES, store.tls);
   const callOf = (connection: number, number: number): Call =>
-    calls[(start + number + (connection * calls.length) / CONNECTIONS) % calls.length]!;
+    calls[(number + (connection * calls.length) / CONNECTIONS) % calls.length]!;
   const onAnswer = (connection: number, number: number): void => {
     const { puts } = callOf(connection, number);
     if (puts !== undefined) for (const key of puts) expected[key] = (expected[key] as number) + 1;
@@ -176,17 +196,17 @@ export async function storeLoad(
     samples.all++;
     if (callOf(connection, number).isRight?.(answer) === false) samples.wrong++;
   };
-  await keepInFlight({ addresses, isStream, inFlight, request: callOf, onAnswer, onSample }, meter);
-  const faults = await checkVersions(addresses, NAMES, expected);
+  await keepInFlight({ store, isStream, pace, request: callOf, onAnswer, onSample }, meter);
+  const faults = await checkVersions(store, NAMES, expected);
   return samples.wrong === 0 ? faults : [...faults, `${samples.wrong} of ${samples.all} sampled answers are wrong`];
 }
 
-/** Keeps unary proposals in flight, spread over the proposers. Resolves with what each connection proposed, for `Target.verify`. */
+/** Keeps 1,000 unary proposals in flight, spread over the proposers. Resolves with what each connection proposed, for `Target.verify`. */
 export async function proposeLoad(
   proposers: readonly string[],
   log: string,
-  inFlight: number,
   meter: Meter,
+  tls?: TlsFiles,
 ): Promise<Claimed[]> {
   const { path, framed: template } = proposalOf(log, VALUE);
   const valueAt = template.indexOf(VALUE);
@@ -195,15 +215,17 @@ export async function proposeLoad(
     markValue(bytes, valueAt, connection, number);
     return { path, framed: bytes };
   };
-  const answers = await keepInFlight({ addresses: proposers, isStream: false, inFlight, request }, meter);
+  const answers = await keepInFlight(
+    { store: { addresses: proposers, tls }, isStream: false, pace: 1_000, request },
+    meter,
+  );
   return answers.map((proposed, worker) => ({ worker, proposed, failures: [] }));
 }
 
 interface Calls {
-  readonly addresses: readonly string[];
+  readonly store: Store;
   readonly isStream: boolean;
-  /** Of all connections together: at most CONNECTIONS, or a multiple of that. */
-  readonly inFlight: number;
+  readonly pace: Pace;
   readonly request: (connection: number, number: number) => Request;
   readonly onAnswer?: (connection: number, number: number) => void;
   readonly onSample?: (connection: number, number: number, answer: Buffer) => void;
@@ -211,18 +233,17 @@ interface Calls {
 
 /** Resolves with the number of calls of each connection, once all are answered. Rejects if one is refused. */
 async function keepInFlight(
-  { addresses, isStream, inFlight, request, onAnswer, onSample }: Calls,
+  { store, isStream, pace, request, onAnswer, onSample }: Calls,
   meter: Meter,
 ): Promise<number[]> {
-  const count = Math.min(CONNECTIONS, inFlight);
+  const count = typeof pace === 'number' ? Math.min(CONNECTIONS, pace) : 1;
   const all: LoadConnection[] = [];
   const open = (connection: number, onEnd: (error: Error) => void): LoadConnection => {
     const began = new Map<number, number>();
     const load = {
-      port: portOf(addresses[connection % addresses.length] as string),
-      isTls: false,
+      ...reach(store, connection),
       isStream,
-      inFlight: inFlight / count,
+      ...(typeof pace === 'number' ? { inFlight: pace / count } : { inFlight: 0, calls: 0 }),
       request: (number: number) => {
         began.set(number, performance.now());
         return request(connection, number);
@@ -236,6 +257,11 @@ async function keepInFlight(
     };
     return new LoadConnection(load, onEnd);
   };
+  const startedAt = performance.now();
+  const addDue = (perSecond: number): void => {
+    for (const each of all) each.add(Math.floor((perSecond * (performance.now() - startedAt)) / 1_000) - each.begun);
+  };
+  const pacing = typeof pace === 'number' ? undefined : setInterval(addDue, PACE_MS, pace.perSecond);
   const run = async (): Promise<void> => {
     await allWork(all);
     await meter.hold();
@@ -248,6 +274,7 @@ async function keepInFlight(
     });
     return all.map(({ answers }) => answers);
   } finally {
+    clearInterval(pacing);
     for (const connection of all) connection.close();
   }
 }
@@ -256,8 +283,13 @@ async function keepInFlight(
  * Keeps the windows of STREAMS streams full, with Synod's own client. That puts the values for which there is room into one message, up
  * to 500. Resolves with what each stream proposed, for `Target.verify`. Rejects if a value is refused.
  */
-export async function streamLoad(proposers: readonly string[], log: string, meter: Meter): Promise<Claimed[]> {
-  const client = connect({ proposers, timeoutMs: CALL.timeoutMs });
+export async function streamLoad(
+  proposers: readonly string[],
+  log: string,
+  meter: Meter,
+  tls?: TlsFiles,
+): Promise<Claimed[]> {
+  const client = connect({ proposers, tls, timeoutMs: CALL.timeoutMs });
   try {
     const streams = Array.from({ length: STREAMS }, (_, worker) => new FullStream(client, log, worker, meter));
     const hold = async (): Promise<void> => {
@@ -315,7 +347,7 @@ class FullStream {
 }
 
 /** One writer, who waits until every watcher has heard of the change. Resolves with a fault if a watcher hears of one twice, or not within 30 s. */
-export async function watchersLoad(addresses: readonly string[], meter: Meter): Promise<string[]> {
+export async function watchersLoad(store: Store, meter: Meter): Promise<string[]> {
   const key = Buffer.from('watched');
   const value = WatchCreateRequest.fromPartial({ key });
   const request = requestOf(WatchService.watch, { requestUnion: { $case: 'createRequest', value } });
@@ -341,15 +373,14 @@ export async function watchersLoad(addresses: readonly string[], meter: Meter): 
   try {
     const created = heard();
     for (let i = 0; i < WATCHERS; i++) {
-      const port = portOf(addresses[i % addresses.length] as string);
-      const load = { port, isTls: false, isStream: true, inFlight: 1, calls: 1, request: () => request, onAnswer };
+      const load = { ...reach(store, i), isStream: true, inFlight: 1, calls: 1, request: () => request, onAnswer };
       all.push(new LoadConnection(load, (error) => onEnd(error)));
     }
     await created;
-    const written = at(addresses[0] ?? '', async (store) => {
+    const written = at(store.addresses[0] ?? '', store.tls, async (member) => {
       for (; !writer.isOver; writer.changes++) {
         const began = performance.now();
-        await Promise.all([heard(), store.unary(KVService.put, putOf(key), CALL)]);
+        await Promise.all([heard(), member.unary(KVService.put, putOf(key), CALL)]);
         meter.answered(performance.now() - began);
       }
     });

@@ -98,9 +98,9 @@ async function writeValues(cluster: Cluster, meter: Meter): Promise<string[]> {
 }
 
 async function writePuts(cluster: Cluster, meter: Meter, batch: number): Promise<string[]> {
-  const addresses = await synodSide(cluster).addresses();
-  await prepareStore(addresses[0] ?? '');
-  return batch === 1 ? storeLoad(addresses, PUT, 1_000, meter) : storeLoad(addresses, putsTogether(batch), 50, meter);
+  const store = await synodSide(cluster).store();
+  await prepareStore(store);
+  return batch === 1 ? storeLoad(store, PUT, 1_000, meter) : storeLoad(store, putsTogether(batch), 50, meter);
 }
 
 interface Sample {

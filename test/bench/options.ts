@@ -51,6 +51,10 @@ export interface BenchOptions {
   readonly svg: string | undefined;
   /** Compare run: an installed server of etcd. */
   readonly etcd: string | undefined;
+  /** Compare run: mutual TLS on both sides, for clients and members. */
+  readonly tls: boolean;
+  /** Compare run: only puts and gets, and from h2load. */
+  readonly h2load: boolean;
 }
 
 export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | scale | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
@@ -69,10 +73,12 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   compare          instead: Synod beside a real etcd of three members, goal by goal, as Markdown and as a plot
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1.2, or 0.5 with --quick)
-  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3, or 2 with --quick)
-  --first-warm-up N  compare: seconds of puts on each side before the first case (default 10; 3 with --quick)
-  --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; compare: "^put 100$", "propose", "gap"; memory: "values", "puts")
+  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1, or 0.5 with --quick)
+  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare: 2, or 1 with --quick)
+  --first-warm-up N  compare: seconds of puts before the first case (default 10; 3 with --quick); etcd gets a tenth of each warm-up
+  --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; memory: "values", "puts")
+                   compare: put 1, put 10, put 100, put 1000, get 1, get 100, get 1000, txn, list, pages, delete, renewals, watchers,
+                   Propose, ProposeStream, steady, idle, ready, gap killed, gap vanished; such as "^put 10$|gap"
   --quick          64 B only, one second each, one failover; compare: one pair for each goal, without the gaps
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
   --json           print the results as JSON instead of a table (not scale, server)
@@ -88,16 +94,18 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --from N --to N  memory, copy, keys: writes, default 1000000 and 5000000 (memory: 10000000)
   --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take longer (default 100)
   --minutes N      disks: how long (default 60)
-  --pairs N        trace, server, tls, against, compare: pairs of each case (default 6; compare: 5)
+  --pairs N        trace, server, tls, against, compare: pairs of each case (default 6; compare: 3)
   --svg FILE       fast, compare: where the plot goes (default: beside the results)
   --etcd PROGRAM   compare: an installed etcd (default: Go builds the version of test/etcd/go, once)
+  --tls            compare: mutual TLS on both sides, for clients and between members
+  --h2load         compare: only puts and gets, made by h2load, a generator that is not Synod's
 
 The exit code is 0 when every run counts: the log grew by exactly what was acknowledged. Speed never decides it.
 `;
 
 /** Defaults. A comparison has many cases, so each of its runs is short. */
 const OTHERS = { full: { seconds: 5, warmUp: 5, pairs: 6 }, quick: { seconds: 1, warmUp: 1, pairs: 6 } };
-const COMPARE = { full: { seconds: 1.2, warmUp: 3, pairs: 5 }, quick: { seconds: 0.5, warmUp: 2, pairs: 1 } };
+const COMPARE = { full: { seconds: 1, warmUp: 2, pairs: 3 }, quick: { seconds: 0.5, warmUp: 1, pairs: 1 } };
 
 /** Operations in one transaction, as a store allows by default. */
 const BATCH_MAX = 128;
@@ -128,6 +136,8 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       'warm-up': text,
       'first-warm-up': text,
       quick: flag,
+      tls: flag,
+      h2load: flag,
       json: flag,
       goals: flag,
       profile: flag,
@@ -148,7 +158,10 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       'INVALID_ARGUMENT',
       `${what} only prints tables: leave out --json and --out, and redirect its output`,
     );
-  const quick = values.quick ?? false;
+  const { quick = false, tls = false, h2load = false } = values;
+  if ((tls || h2load) && what !== 'compare')
+    throw new SynodError('INVALID_ARGUMENT', '--tls and --h2load are flags of compare; see --help');
+  if (tls && h2load) throw new SynodError('INVALID_ARGUMENT', 'h2load shows no certificate: leave out --tls');
   const number = (name: string, given: string | undefined, preset: number, min: number, max = Infinity): number => {
     const value = given === undefined ? preset : Number(given);
     if (Number.isFinite(value) && value >= min && value <= max) return value;
@@ -185,6 +198,8 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     pairs: number('pairs', values.pairs, usual.pairs, 1),
     svg: values.svg,
     etcd: values.etcd,
+    tls,
+    h2load,
   };
 }
 

@@ -75,10 +75,7 @@ export function faultsOf({ cases, failover, memory, disks, keys, trace, fast, co
     ...(keys?.faults ?? []).map((fault) => `keys: ${fault}`),
     ...(disks?.faults ?? []).map((fault) => `disks: ${fault}`),
     ...(trace ?? []).flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`)),
-    ...(compare?.cases ?? []).flatMap(({ name, inFlight, faults }) =>
-      faults.map((fault) => `${name}, ${inFlight} in flight: ${fault}`),
-    ),
-    ...(compare?.gaps ?? []).flatMap(({ death, faults }) => faults.map((fault) => `leader ${death}: ${fault}`)),
+    ...(compare?.cases ?? []).flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`)),
     ...(fast?.alone.faults ?? []).map((fault) => `alone: ${fault}`),
     ...(fast?.contention ?? []).flatMap(({ mode, proposers, faults }) =>
       faults.map((fault) => `${MODES[mode].title}, ${proposers} at once: ${fault}`),

@@ -1,5 +1,5 @@
 /** CPU seconds and memory of processes, from /proc; zero where the system has none. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 
 /** Clock ticks a second in /proc, the same on every Linux that Node runs on. */
 const TICKS = 100;
@@ -29,6 +29,27 @@ export function usageOf(pid: number | undefined): Usage {
   } catch {
     // It ended between the look and the reading.
     return NOTHING;
+  }
+}
+
+/** Microseconds of all threads that live. `usageOf` counts in ticks of 10 ms, of which a quiet role uses only a few. */
+export function cpuUsOf(pid: number | undefined): number {
+  const folder = `/proc/${String(pid)}/task`;
+  const threads = existsSync(folder) ? readdirSync(folder) : [];
+  return threads.reduce((sum, thread) => sum + numberIn(`${folder}/${thread}/schedstat`, /^(\d+)/), 0) / 1_000;
+}
+
+/** Resident memory, with each shared page divided among the processes that have it. */
+export function proportionalBytesOf(pid: number | undefined): number {
+  return 1024 * numberIn(`/proc/${String(pid)}/smaps_rollup`, /^Pss:\s+(\d+)/m);
+}
+
+function numberIn(file: string, pattern: RegExp): number {
+  try {
+    return Number(pattern.exec(readFileSync(file, 'utf8'))?.[1] ?? 0);
+  } catch {
+    // The thread or process has ended.
+    return 0;
   }
 }
 

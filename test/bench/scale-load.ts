@@ -1,5 +1,5 @@
 /** The load of `npm run bench -- scale`: puts, gets and watches on stores, and what each process uses meanwhile. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import type { Cluster, Member } from '../../services/local/cluster.ts';
 import { portOf } from '../../services/local/layout.ts';
 import { framed } from '../../shared/rpc/server/output.ts';
@@ -8,6 +8,7 @@ import { allWork, drain, LoadConnection } from './load-connection.ts';
 import type { Load } from './load-connection.ts';
 import { getOf, WATCHERS, watchersLoad } from './loads.ts';
 import type { Call } from './loads.ts';
+import { cpuUsOf } from './resources.ts';
 import { checkVersions } from './versions.ts';
 import { wait } from './workers.ts';
 
@@ -33,7 +34,7 @@ export function putsOf(valueBytes: number): Calls {
 
 export const PUTS = putsOf(64);
 /** Linearizable, of the keys that PUTS has written. */
-export const GETS: Calls = { isPut: false, requests: NAMES.map((_, key) => getOf(keyOf(key), false)) };
+export const GETS: Calls = { isPut: false, requests: NAMES.map((_, key) => getOf(keyOf(key))) };
 
 /** One store, and how often a put of each key was acknowledged. */
 export class Store {
@@ -113,15 +114,15 @@ export async function underCalls(
   });
   if (wrong > 0) refuse([`${wrong} sampled answers are wrong`]);
   for (const { addresses, puts } of new Set(callers.map(({ store }) => store)))
-    refuse(await checkVersions(addresses, NAMES, puts));
+    refuse(await checkVersions({ addresses }, NAMES, puts));
   return measured;
 }
 
 /** Measures `watchersLoad`. An answer is one event at one watcher. */
-export async function underWatches(cluster: Cluster, { addresses }: Store, timing: Timing): Promise<Measured> {
+export async function underWatches(cluster: Cluster, store: Store, timing: Timing): Promise<Measured> {
   let events = 0;
   let measuring: Promise<Measured> | undefined;
-  const faults = await watchersLoad(addresses, {
+  const faults = await watchersLoad(store, {
     answered: () => (events += WATCHERS),
     hold: async () => {
       measuring = measure(cluster, () => events, timing);
@@ -171,13 +172,11 @@ async function measure(cluster: Cluster, answersSoFar: () => number, timing: Tim
   };
 }
 
-/** Needs Linux. `usageOf` counts in ticks of 10 ms, of which a leader uses only a few in a run. */
+/** Needs Linux. */
 function usedBy(pid: number | undefined): Used {
-  const read = (file: string): string => readFileSync(`/proc/${String(pid)}/${file}`, 'utf8');
-  const threads = readdirSync(`/proc/${String(pid)}/task`);
-  const io = read('io');
+  const io = readFileSync(`/proc/${String(pid)}/io`, 'utf8');
   return {
-    cpuUs: threads.reduce((sum, thread) => sum + parseInt(read(`task/${thread}/schedstat`)), 0) / 1_000,
+    cpuUs: cpuUsOf(pid),
     writes: Number(/^syscw: (\d+)/m.exec(io)?.[1]),
     bytes: Number(/^wchar: (\d+)/m.exec(io)?.[1]),
   };

@@ -3,24 +3,46 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { certify, filesFor } from '../../services/local/certificates.ts';
+import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { securedBy } from '../../shared/client/tls.ts';
+import type { TlsFiles } from '../../shared/client/tls.ts';
 import { DEFAULT_STORE } from '../../shared/machine/stores.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { storeLog } from '../../shared/kv/log.ts';
-import { MaintenanceService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, MaintenanceService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
-import { buildServer, etcdTools } from '../support/etcd.ts';
-import type { Etcd } from '../support/etcd.ts';
+import { buildServer, Etcd, etcdTools } from '../support/etcd.ts';
 import { Target } from './target.ts';
 
+/** Where the API of etcd is served. */
+export interface Store {
+  /** The first one is the best for a single caller: of etcd, its leader. */
+  readonly addresses: readonly string[];
+  /** The files of a client. Default: no TLS. */
+  readonly tls?: TlsFiles | undefined;
+}
+
 export interface Side {
-  /** Where the API of etcd is served. The first address is the best one for a single caller: of etcd, its leader now. */
-  readonly addresses: () => Promise<readonly string[]>;
+  readonly store: () => Promise<Store>;
   readonly pids: () => (number | undefined)[];
   /** What dies with the present leader; undefined while nobody leads. A member of etcd is always a whole host. */
   readonly victim: (isWholeHost: boolean) => Promise<Victim | undefined>;
+}
+
+export interface Started extends Side {
+  /** Of Synod. */
+  readonly cluster?: Cluster;
+  /** From the start until each member had answered a put. */
+  readonly readyMs: number;
+  /** Sends a signal to all members. */
+  readonly signal: (signal: NodeJS.Signals) => void;
+  /** Also while they are paused. */
+  readonly stop: () => Promise<void>;
 }
 
 export interface Victim {
@@ -70,15 +92,64 @@ function build(say: (line: string) => void): string {
   return buildServer(cache, join(root, 'test', 'etcd', 'go'));
 }
 
+/** Three acceptors, two proposers and three learners, in an empty folder. */
+export async function startSynod(data: string, tls: boolean, signal: AbortSignal): Promise<Started> {
+  const began = performance.now();
+  const cluster = await startCluster({ data, portBase: 'free', learners: 3, restart: false, tls, signal });
+  const signalAll = (name: NodeJS.Signals): void => {
+    for (const { role, id } of cluster.members) cluster.kill(role, id, name);
+  };
+  const stop = (): Promise<void> => {
+    signalAll('SIGKILL');
+    return cluster.stop();
+  };
+  return served({ ...synodSide(cluster), cluster, signal: signalAll, stop }, began);
+}
+
+/** Three members, in an empty folder. With TLS, they have the same kind of certificate as Synod's. */
+export async function startEtcd(program: string, data: string, tls: boolean): Promise<Started> {
+  const began = performance.now();
+  const member = { role: 'learner', id: 1 } as const;
+  if (tls) await certify(data, 'etcd', [member]);
+  const { ports, release } = await claimPortBase();
+  const etcd = await Etcd.start(program, data, ports, true, tls ? filesFor(data, member) : undefined).catch(
+    async (error: unknown) => {
+      await release();
+      throw error;
+    },
+  );
+  const side = etcdSide(etcd, tls ? filesFor(data, 'operator/admin') : undefined);
+  const signal = (name: NodeJS.Signals): void => etcd.addresses.forEach((_, index) => etcd.signal(index, name));
+  return served({ ...side, signal, stop: () => etcd.stop().then(release) }, began);
+}
+
+async function served(side: Omit<Started, 'readyMs'>, began: number): Promise<Started> {
+  try {
+    await untilServed(side);
+    return { ...side, readyMs: performance.now() - began };
+  } catch (error) {
+    await side.stop();
+    throw error;
+  }
+}
+
+/** Resolves when each member has answered a put. After a start or a pause, there may be an election first. */
+export async function untilServed(side: Side): Promise<void> {
+  const { addresses, tls } = await side.store();
+  const request = PutRequest.fromPartial({ key: Buffer.from('served') });
+  const put = (address: string): Promise<unknown> =>
+    at(address, tls, (member) => member.unary(KVService.put, request, CALL)).catch(() => undefined);
+  await Promise.all(addresses.map((each) => eventually(`${each} answers a put`, () => put(each), CALL.timeoutMs)));
+}
+
 /** For a victim to stay down, `cluster` must not restart its members by itself. */
 export function synodSide(cluster: Cluster): Side {
-  let hosts = 0;
   const victim = async (isWholeHost: boolean): Promise<Victim | undefined> => {
     const target = new Target(cluster);
     const leader = await target.leader(storeLog(DEFAULT_STORE.number));
     target.close();
     if (leader === undefined) return undefined;
-    const ids = { proposer: leader, ...(isWholeHost ? { learner: leader, acceptor: 1 + (hosts++ % 3) } : {}) };
+    const ids = { proposer: leader, ...(isWholeHost ? { learner: leader, acceptor: leader } : {}) };
     const members = cluster.members.filter(({ role, id }) => id === ids[role]);
     return {
       address: members.find(({ role }) => role === 'learner')?.etcd,
@@ -92,23 +163,23 @@ export function synodSide(cluster: Cluster): Side {
     };
   };
   return {
-    addresses: async () => cluster.members.flatMap(({ etcd }) => etcd ?? []),
+    store: async () => ({ addresses: cluster.members.flatMap(({ etcd }) => etcd ?? []), tls: cluster.tls }),
     pids: () => cluster.members.map(({ role, id }) => cluster.pid(role, id)),
     victim,
   };
 }
 
-export function etcdSide(etcd: Etcd): Side {
+function etcdSide(etcd: Etcd, tls: TlsFiles | undefined): Side {
   const leading = async (): Promise<string | undefined> => {
     for (const address of etcd.addresses) {
-      const { header, leader } = await at(address, (member) => member.unary(MaintenanceService.status, {}, CALL));
+      const { header, leader } = await at(address, tls, (member) => member.unary(MaintenanceService.status, {}, CALL));
       if (header?.memberId === leader) return address;
     }
     return undefined;
   };
-  const addresses = async (): Promise<string[]> => {
+  const store = async (): Promise<Store> => {
     const leader = await eventually('a member of etcd leads', leading, CALL.timeoutMs);
-    return [leader, ...etcd.addresses.filter((address) => address !== leader)];
+    return { addresses: [leader, ...etcd.addresses.filter((address) => address !== leader)], tls };
   };
   const victim = async (): Promise<Victim | undefined> => {
     const address = await leading();
@@ -116,12 +187,16 @@ export function etcdSide(etcd: Etcd): Side {
     const index = etcd.addresses.indexOf(address);
     return { address, signal: (signal) => etcd.signal(index, signal), restart: () => etcd.restart(index) };
   };
-  return { addresses, pids: () => etcd.pids, victim };
+  return { store, pids: () => etcd.pids, victim };
 }
 
 /** Lends a connection to an address. */
-export async function at<T>(address: string, use: (connection: Connection) => Promise<T>): Promise<T> {
-  const connection = connect(address);
+export async function at<T>(
+  address: string,
+  tls: Store['tls'],
+  use: (connection: Connection) => Promise<T>,
+): Promise<T> {
+  const connection = connect(address, { secured: securedBy(tls) });
   try {
     return await use(connection);
   } finally {

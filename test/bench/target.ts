@@ -2,6 +2,7 @@
 import type { Cluster } from '../../services/local/cluster.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { errorReader } from '../../shared/client/errors.ts';
+import { securedBy } from '../../shared/client/tls.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
@@ -151,7 +152,9 @@ export class Target {
   }
 
   #at(address: string): Connection {
-    const known = this.#connections.get(address) ?? connect(address, { fromStatus: errorReader(address) });
+    const known =
+      this.#connections.get(address) ??
+      connect(address, { fromStatus: errorReader(address), secured: securedBy(this.cluster.tls) });
     this.#connections.set(address, known);
     return known;
   }

@@ -3,14 +3,15 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { at, CALL } from './sides.ts';
+import type { Store } from './sides.ts';
 
 const TRIES = 20;
 
 /** A member gives a read up after some seconds, however patient its caller is. */
-async function read(address: string, request: RangeRequest): Promise<RangeResponse> {
+export async function read(address: string, request: RangeRequest, tls: Store['tls']): Promise<RangeResponse> {
   for (let tries = 1; ; tries++)
     try {
-      return await at(address, (store) => store.unary(KVService.range, request, CALL));
+      return await at(address, tls, (store) => store.unary(KVService.range, request, CALL));
     } catch (error) {
       const mayPass = error instanceof SynodError && ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code);
       if (!mayPass || tries === TRIES) throw error;
@@ -18,22 +19,24 @@ async function read(address: string, request: RangeRequest): Promise<RangeRespon
 }
 
 /** How often each of the keys was put, by one linearizable read from the least to the greatest. 0 for a key that is not there. */
-export async function versionsAt(address: string, keys: readonly string[]): Promise<number[]> {
+export async function versionsAt(address: string, keys: readonly string[], tls?: Store['tls']): Promise<number[]> {
   const sorted = keys.toSorted();
   const range = { key: Buffer.from(sorted[0] ?? ''), rangeEnd: Buffer.from(`${sorted.at(-1) ?? ''}\0`) };
   const request = RangeRequest.fromPartial({ ...range, keysOnly: true });
-  const { kvs } = await read(address, request);
+  const { kvs } = await read(address, request, tls);
   const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString(), Number(version)]));
   return keys.map((key) => versions.get(key) ?? 0);
 }
 
 /** What the members lack of the acknowledged puts, or have too often. `expected`: the version of each key. */
 export async function checkVersions(
-  addresses: readonly string[],
+  { addresses, tls }: Store,
   keys: readonly string[],
   expected: readonly number[],
 ): Promise<string[]> {
-  const faults = addresses.map(async (address) => versionFaults(expected, await versionsAt(address, keys), address));
+  const faults = addresses.map(async (address) =>
+    versionFaults(expected, await versionsAt(address, keys, tls), address),
+  );
   return (await Promise.all(faults)).flat();
 }
 

@@ -2,6 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
+import type { TlsFiles } from '../../shared/client/index.ts';
 import { eventually } from './cluster.ts';
 import { runOrThrow } from './run-or-throw.ts';
 import type { Tools } from './examples.ts';
@@ -47,29 +48,43 @@ export class Etcd {
   /** Where clients reach the members: `127.0.0.1:2379`. */
   readonly addresses: readonly string[];
   readonly #members: ChildProcess[];
+  /** Where they say whether they are healthy, without TLS. */
+  readonly #pages: readonly string[];
 
-  private constructor(addresses: readonly string[], members: ChildProcess[]) {
+  private constructor(addresses: readonly string[], members: ChildProcess[], pages: readonly string[]) {
+    this.#pages = pages;
     this.addresses = addresses;
     this.#members = members;
   }
 
   /**
    * Starts three members with empty folders in `folder`, on six free ports. `syncs`: whether what is acknowledged is on their disks; without that
-   * they answer the same, and sooner. If it throws, no member runs.
+   * they answer the same, and sooner. `tls`: the files of every member, for clients and peers; that takes nine ports.
+   * If it throws, no member runs.
    */
-  static async start(program: string, folder: string, ports: readonly number[], syncs = false): Promise<Etcd> {
-    const url = (at: number): string => `http://127.0.0.1:${ports[at]}`;
+  static async start(
+    program: string,
+    folder: string,
+    ports: readonly number[],
+    syncs = false,
+    tls?: Required<TlsFiles>,
+  ): Promise<Etcd> {
+    const url = (at: number): string => `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${ports[at]}`;
+    const pages = [0, 1, 2].map((id) => `http://127.0.0.1:${ports[tls === undefined ? id : 6 + id]}`);
     const all = [0, 1, 2].map((id) => `m${id}=${url(3 + id)}`).join();
     const members = [0, 1, 2].map((id) => {
       const own = ['--name', `m${id}`, '--data-dir', join(folder, `m${id}`)];
       const clients = ['--listen-client-urls', url(id), '--advertise-client-urls', url(id)];
       const peers = ['--listen-peer-urls', url(3 + id), '--initial-advertise-peer-urls', url(3 + id)];
       const rest = ['--initial-cluster', all, '--log-level', 'fatal', ...(syncs ? [] : ['--unsafe-no-fsync'])];
-      return spawn(program, [...own, ...clients, ...peers, ...rest], { stdio: 'ignore' });
+      // Where one port with TLS serves both gRPC and pages, etcd answers gRPC with a slower server.
+      const secured = tls === undefined ? [] : [...tlsFlags(tls), `--listen-client-http-urls=${pages[id]}`];
+      return spawn(program, [...own, ...clients, ...peers, ...rest, ...secured], { stdio: 'ignore' });
     });
     const etcd = new Etcd(
       ports.slice(0, 3).map((port) => `127.0.0.1:${port}`),
       members,
+      pages,
     );
     try {
       await etcd.#healthy(0);
@@ -109,7 +124,7 @@ export class Etcd {
   async #isHealthy(at: number): Promise<boolean> {
     if (this.#members.some(hasEnded)) throw new Error('a member of etcd has ended');
     try {
-      const response = await fetch(`http://${this.addresses[at]}/health`, {
+      const response = await fetch(`${this.#pages[at]}/health`, {
         signal: AbortSignal.timeout(ANSWER_MS_MAX),
       });
       return ((await response.json()) as { readonly health: string }).health === 'true';
@@ -121,6 +136,11 @@ export class Etcd {
   async stop(): Promise<void> {
     await Promise.all(this.#members.map(kill));
   }
+}
+
+function tlsFlags({ ca, cert, key }: Required<TlsFiles>): string[] {
+  const flags = [`cert-file=${cert}`, `key-file=${key}`, `trusted-ca-file=${ca}`, 'client-cert-auth'];
+  return flags.flatMap((flag) => [`--${flag}`, `--peer-${flag}`]);
 }
 
 function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {

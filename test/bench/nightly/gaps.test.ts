@@ -19,9 +19,9 @@ test('no acknowledged put is lost when the host of the leader vanishes, and a ke
       signal: new AbortController().signal,
     } as const;
     expect((await measureGap(side, round)).faults).toEqual([]);
-    const addresses = await side.addresses();
-    expect(await checkVersions(addresses, ['gap/never'], [1])).toEqual(
-      addresses.map((address) => `1 acknowledged puts are missing at ${address}`),
+    const store = await side.store();
+    expect(await checkVersions(store, ['gap/never'], [1])).toEqual(
+      store.addresses.map((address) => `1 acknowledged puts are missing at ${address}`),
     );
   } finally {
     await harness.stop();

@@ -1,0 +1,67 @@
+/** Lists and deletes of many keys, for `bench compare`. Answers are checked after the clock has stopped. */
+import { DeleteRangeRequest, KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Run } from './goals.ts';
+import { callAll, putAll, requestOf, VALUE } from './loads.ts';
+import type { Store } from './sides.ts';
+import { read } from './versions.ts';
+
+/** Far more than a learner keeps in its cache. */
+const KEYS = 100_000;
+const KEYS_IN_TXN = 100;
+const keyOf = (number: number): Buffer => Buffer.from(`many/${String(number).padStart(6, '0')}`);
+const ALL = { key: keyOf(0), rangeEnd: keyOf(KEYS) };
+
+/** The numbers from 0 to below `end`, `step` apart. */
+function steps(end: number, step = 1): number[] {
+  return Array.from({ length: end / step }, (_, i) => i * step);
+}
+
+/** At each member, which thereby has applied all that was acknowledged. */
+function countsAt({ addresses, tls }: Store): Promise<RangeResponse[]> {
+  const request = RangeRequest.fromPartial({ ...ALL, countOnly: true });
+  return Promise.all(addresses.map((address) => read(address, request, tls)));
+}
+
+/** Makes the keys, unless they are there. */
+export async function prepareManyKeys(store: Store): Promise<void> {
+  if ((await countsAt(store)).every(({ count }) => Number(count) === KEYS)) return;
+  const txns = steps(KEYS, KEYS_IN_TXN).map((from) => putAll(steps(KEYS_IN_TXN).map((i) => keyOf(from + i))));
+  await callAll(store, txns, 20);
+  await countsAt(store);
+}
+
+/** Lists the keys again and again for some seconds. Pages are read at one revision, as Kubernetes reads them. */
+export async function listMany(store: Store, seconds: number, keysInPage = KEYS): Promise<Run> {
+  const [now] = await countsAt(store);
+  const paged = keysInPage === KEYS ? {} : { limit: BigInt(keysInPage), revision: now?.header?.revision ?? 0n };
+  const pages = steps(KEYS, keysInPage).map((from) =>
+    requestOf(KVService.range, RangeRequest.fromPartial({ ...ALL, ...paged, key: keyOf(from) })),
+  );
+  const began = performance.now();
+  for (let lists = 1; ; lists++) {
+    const samples = await callAll(store, pages, 1);
+    const ms = performance.now() - began;
+    if (ms < 1_000 * seconds) continue;
+    const wrong = [...samples].filter(([page, answer]) => !isPage(answer, page * keysInPage, keysInPage));
+    return { meanMs: ms / lists, faults: wrong.map(([page]) => `page ${page + 1} of a list is wrong`) };
+  }
+}
+
+/** Whether an answer has exactly so many keys from this one on, in order and with their values. */
+export function isPage(answer: Buffer, from: number, length: number): boolean {
+  const { kvs } = KVService.range.responseDeserialize(answer);
+  return kvs.length === length && kvs.every(({ key, value }, i) => keyOf(from + i).equals(key) && VALUE.equals(value));
+}
+
+/** Makes the keys, and times their deletion by one call. */
+export async function deleteMany(store: Store): Promise<Run> {
+  await prepareManyKeys(store);
+  const began = performance.now();
+  const samples = await callAll(store, [requestOf(KVService.deleteRange, DeleteRangeRequest.fromPartial(ALL))], 1);
+  const meanMs = performance.now() - began;
+  const { deleted } = KVService.deleteRange.responseDeserialize(samples.get(0) as Buffer);
+  const left = (await countsAt(store)).map(({ count }) => count);
+  const isRight = Number(deleted) === KEYS && left.every((count) => count === 0n);
+  return { meanMs, faults: isRight ? [] : [`${deleted} keys are said to be deleted, and ${left.join(', ')} are left`] };
+}
