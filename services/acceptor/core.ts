@@ -19,6 +19,7 @@ import { disksOf } from '../../shared/membership/introduction.ts';
 import type { Welcome } from '../../shared/wire/codec/introduction.ts';
 import type { Scheduler } from '../../shared/base/scheduler.ts';
 import { Shortage } from '../../shared/base/shortage.ts';
+import { beatOf, Ticker } from '../../shared/base/ticker.ts';
 import { PROBE } from '../../shared/paxos/messages.ts';
 import type { AcceptorTrace } from './trace.ts';
 import { CALL, Calls } from './calls.ts';
@@ -29,12 +30,10 @@ import { Membership } from './membership.ts';
 import { AcceptorNode } from './node.ts';
 import type { Outgoing } from './node.ts';
 
-/** Milliseconds between looks at what time brings; how many of them until the rarer ones. */
-export const TICK_MS = 25;
-const MEMBERSHIP_TICKS = 4;
-const SPACE_TICKS = 40;
-/** Ticks without a new entry until a sync mark is written. */
-const QUIET_TICKS = 2;
+/** Milliseconds between looks at what time brings. */
+export const TICK_MS = 1_000;
+/** The same while the acceptor waits to take part, or its journal for a sync mark. */
+const BUSY_TICK_MS = 50;
 
 export interface CoreOptions {
   /** This acceptor's number. */
@@ -115,10 +114,10 @@ export class Core {
   readonly #ports: CorePorts;
   readonly #warnings: SpaceWarnings;
   readonly #slowDisk: Shortage;
+  readonly #ticker: Ticker;
   #life: 'open' | 'closing' | 'dead' = 'open';
-  #ticks = 0;
+  #beat = -1;
   #newest: number;
-  #quietTicks = 0;
 
   constructor(options: CoreOptions, ports: CorePorts) {
     const { journal, machine } = options;
@@ -131,6 +130,7 @@ export class Core {
     this.#warnings = new SpaceWarnings(options.space, machine.state, ports.log, ports.clock);
     this.#slowDisk = new Shortage('memory for the journal queue', ports.log, ports.clock);
     this.#newest = journal.newest;
+    this.#ticker = new Ticker(ports.clock, BUSY_TICK_MS, TICK_MS, () => this.#tick());
     this.node = this.#makeNode();
     this.membership = this.#makeMembership();
     this.calls = new Calls(ports.clock, this.post.bind(this));
@@ -142,21 +142,22 @@ export class Core {
     const learners = this.machine.state.learners.filter(({ learner }) => isListed?.(learner) ?? true);
     learners.sort((a, b) => a.learner - b.learner);
     this.membership.start(roster, this.journal.newest, learners);
+    this.#ticker.start();
   }
 
-  tick(): void {
-    if (this.#life === 'dead') return;
-    const ticks = ++this.#ticks;
-    this.#markWhenQuiet();
-    if (ticks % MEMBERSHIP_TICKS === 0) {
-      this.membership.tick();
-      this.calls.sweep();
-    }
-    if (ticks % SPACE_TICKS === 0) this.#makeRoom();
+  #tick(): boolean {
+    const isQuiet = this.#markWhenQuiet();
+    const isWaiting = this.membership.refusal !== undefined;
+    const beat = beatOf(this.#ports.clock.now(), TICK_MS);
+    if (isWaiting || beat !== this.#beat) this.membership.tick();
+    if (beat !== this.#beat) this.#keepHouse();
+    this.#beat = beat;
     this.node.post({ kind: 'tick' });
+    return isWaiting || !isQuiet;
   }
 
-  #makeRoom(): void {
+  #keepHouse(): void {
+    this.calls.sweep();
     this.#warnings.check();
     if (this.node.queuedBytes <= this.#options.limits.queueBytes) this.#slowDisk.end();
     if (!this.journal.hasRoom) this.journal.seekRoom();
@@ -184,8 +185,7 @@ export class Core {
   /** Writes what is queued and closes the journal. Afterwards the roster is not written either. */
   async close(): Promise<void> {
     const dead = this.#life === 'dead';
-    this.#life = 'dead';
-    this.node.stop();
+    this.silenceForEver();
     this.calls.close();
     await Promise.all([this.membership.close(), dead ? undefined : this.journal.close()]);
   }
@@ -199,6 +199,7 @@ export class Core {
   /** Stops all sending, also of messages whose records become durable later. */
   silenceForEver(): void {
     this.#life = 'dead';
+    this.#ticker.stop();
     this.node.stop();
   }
 
@@ -253,7 +254,10 @@ export class Core {
         if (this.#life !== 'dead') learners.flush();
       },
       note: (note) => this.#onNote(note),
-      recorded,
+      recorded: (count) => {
+        this.#ticker.wake();
+        recorded(count);
+      },
       trace,
       onFatal: (error) => this.#die('the acceptor or its journal broke', error),
     });
@@ -328,12 +332,13 @@ export class Core {
     }
   }
 
-  /** R6: a sync mark behind the last write proves at the next start that it was durable. */
-  #markWhenQuiet(): void {
+  /** R6: a sync mark behind the last write proves at the next start that it was durable. False while writes go on. */
+  #markWhenQuiet(): boolean {
     const { newest, synced } = this.journal;
-    this.#quietTicks = newest === this.#newest && synced === newest ? this.#quietTicks + 1 : 0;
+    const isQuiet = newest === this.#newest && synced === newest;
     this.#newest = newest;
-    if (this.#quietTicks === QUIET_TICKS) this.journal.idle();
+    if (isQuiet) this.journal.idle();
+    return isQuiet;
   }
 }
 

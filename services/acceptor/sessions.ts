@@ -95,7 +95,7 @@ export class Sessions {
 
   /** Two processes would take the session from each other without end. A start whose host vanished closes nothing, but falls silent. */
   #displace(before: Session, { owner }: Session): void {
-    const isRunning = this.#ports.clock.now() - before.link.heardAt < this.#ports.timing.tickMs;
+    const isRunning = this.#ports.clock.now() - before.link.heardAt < 2 * this.#ports.timing.tickMs;
     if (isRunning && !this.#isAtAddress(owner))
       throw new SynodError(
         'FAILED_PRECONDITION',

@@ -19,6 +19,7 @@ import type { Replica } from '../../shared/replica/replica.ts';
 import type { ReplicaEvent, Stopped } from '../../shared/replica/types.ts';
 import type { FromLearner } from '../../shared/wire/codec/learner.ts';
 import { everyMs } from '../../shared/base/every.ts';
+import { everyBeat, Ticker } from '../../shared/base/ticker.ts';
 import type { LearnerTrace } from './trace.ts';
 import { Acceptors } from './acceptors.ts';
 import { Agreement } from './compare/agreement.ts';
@@ -135,6 +136,10 @@ export class LearnerNode {
   readonly #floors: Floors;
   readonly #held: HeldReports;
   readonly #readIndex: ReadIndex;
+  /** Runs fast while slots are missing, or wait to be applied. */
+  readonly #fetching: Ticker;
+  /** These run fast while something is applied and not on disk, or not reported. */
+  readonly #storing: readonly Ticker[];
   #stops: (() => void)[] = [];
   /** Ticks in a row at which no log was known to lack anything. */
   #wholeTicks = 0;
@@ -142,7 +147,7 @@ export class LearnerNode {
 
   constructor(options: LearnerNodeOptions, ports: LearnerNodePorts) {
     const { id, quorum, store, newHash } = options;
-    const { clock, log, scheduler } = ports;
+    const { clock, log, scheduler, timing } = ports;
     this.#limits = { ...COPY_LIMITS, ...options.copies };
     const source = (id - 1) % quorum.size;
     this.#options = options;
@@ -150,7 +155,18 @@ export class LearnerNode {
     this.store = store;
     this.machine = new Learner(quorum, source, options.machine);
     for (const { log: name, next } of store.logs()) this.machine.restore(name, next);
-    this.waiting = new Waiting(clock, (name) => this.#awaited.attend(name));
+    const ticker = (ms: number, tick: () => boolean): Ticker => new Ticker(clock, ms, timing.tickMs, tick);
+    this.#fetching = ticker(timing.heartbeatMs / 5, () => this.#fetchMissing());
+    this.#storing = [
+      ticker(timing.heartbeatMs, () => this.backlog.look()),
+      ticker(options.saveMs, () => this.saving.save()),
+      ticker(timing.roundMs / 2, () => this.#held.tick()),
+    ];
+    this.waiting = new Waiting(
+      clock,
+      (name) => this.#awaited.attend(name),
+      () => this.#fetching.wake(),
+    );
     this.stopped = new StoppedLogs(log, this.waiting, (name) => this.ended.has(name));
     this.agreement = new Agreement(1, store.checkpointSlots);
     this.acceptors = this.#makeAcceptors(source);
@@ -303,31 +319,35 @@ export class LearnerNode {
 
   start(): void {
     const { clock, timing } = this.#ports;
-    const { compareMs, saveMs, checkMs } = this.#options;
-    const every = (ms: number, work: () => void): void => {
-      this.#stops.push(everyMs(clock, ms, work));
-    };
-    every(timing.heartbeatMs / 5, () => this.#fetchMissing());
-    every(timing.heartbeatMs, () => this.backlog.look());
-    every(timing.roundMs / 2, () => this.#held.tick());
-    every(timing.tickMs, () => this.#keepHouse());
-    every(compareMs, () => this.comparison.tick());
-    every(saveMs, () => this.saving.save());
-    every(checkMs, () => {
-      if (!this.#check.isRunning) this.#check.begin();
-    });
+    const { compareMs, checkMs } = this.#options;
+    for (const ticker of [this.#fetching, ...this.#storing]) {
+      ticker.start();
+      this.#stops.push(() => ticker.stop());
+    }
+    this.#stops.push(
+      everyBeat(clock, timing.tickMs, () => this.#keepHouse()),
+      everyBeat(clock, compareMs, () => this.comparison.tick()),
+      everyMs(clock, checkMs, () => {
+        if (!this.#check.isRunning) this.#check.begin();
+      }),
+    );
     // The process may have ended before a copied command took effect.
     this.ended.dropAll();
     // What ended it before may have been damage.
     this.#check.begin();
   }
 
-  #fetchMissing(): void {
+  #fetchMissing(): boolean {
     for (const [log, slot] of this.waiting.impatient((name) => this.machine.seen(name)))
       this.applier.post({ kind: 'wanted', log, slot });
     this.applier.tick();
     // What is applied and not on disk fills the backlog as well, and until there is room the values of new votes are dropped.
     if (this.applier.needsSave) this.saving.save();
+    return this.waiting.length > 0 || this.applier.needsTick;
+  }
+
+  #wakeStoring(): void {
+    for (const ticker of this.#storing) ticker.wake();
   }
 
   #keepHouse(): void {
@@ -388,6 +408,7 @@ export class LearnerNode {
     this.applier.post({ kind: 'stopped', log: stopped.log });
     // This learner may hold less of the log than it reported.
     this.#held.changed(stopped.log);
+    this.#wakeStoring();
     this.comparison.changed(stopped.log);
     // A damaged key can make a correct command throw.
     if (this.#stops.length > 0 && stopped.isDamaged !== true && this.store.hasMachine(stopped.log)) this.#check.begin();
@@ -400,6 +421,7 @@ export class LearnerNode {
         if (event.log === RETENTION_LOG) this.retention.onRetention(event.command.payload, event.result);
         return;
       case 'held':
+        this.#wakeStoring();
         return this.#held.changed(event.log);
       case 'adopted':
         this.agreement.doubt(event.log);
@@ -492,8 +514,10 @@ export class LearnerNode {
       },
       onApplied: (log, next) => {
         this.waiting.applied(log, next);
+        this.#wakeStoring();
         this.comparison.changed(log);
       },
+      onNeedsTick: () => this.#fetching.wake(),
       onPaused: this.#ports.onPaused,
       onReplaced: (log) => {
         if (log === RETENTION_LOG) this.ended.dropAll();
@@ -513,6 +537,7 @@ export class LearnerNode {
         this.applier.post({ kind: 'known', log, next });
       },
       onAgreed: (log) => {
+        this.#wakeStoring();
         this.#held.changed(log);
       },
       onDivergence: () => {

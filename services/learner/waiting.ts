@@ -18,11 +18,14 @@ export class Waiting {
   /** Has the votes of a log come at once, and not in batches, until the returned function is called. */
   readonly attend: (log: string) => () => void;
   readonly #clock: Clock;
+  readonly #onWait: () => void;
   readonly #waiters = new Map<string, Set<Waiter>>();
   readonly #listeners = new Map<string, Set<() => void>>();
   #count = 0;
 
-  constructor(clock: Clock, attend: Waiting['attend'] = () => () => undefined) {
+  /** `onWait`: somebody has begun to wait. */
+  constructor(clock: Clock, attend: Waiting['attend'] = () => () => undefined, onWait = (): void => undefined) {
+    this.#onWait = onWait;
     this.#clock = clock;
     this.attend = attend;
   }
@@ -46,6 +49,7 @@ export class Waiting {
       const waiter: Waiter = { log, next, since: this.#clock.now(), wanted, end };
       add(this.#waiters, log, waiter);
       this.#count++;
+      this.#onWait();
     });
   }
 

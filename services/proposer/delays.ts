@@ -163,7 +163,7 @@ export class Delays {
     this.#peers.set(id, { incarnation, heardAt: now, silence, forwards: new Stopwatch(this.#timing) });
   }
 
-  /** To be called more often than heartbeats are sent. */
+  /** To be called at least as often as heartbeats are sent. */
   tick(now: number): Slack {
     this.#acceptors.limit.tick(now);
     let roundMs = this.#acceptors.limit.slackMs;

@@ -18,7 +18,7 @@ import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Timing } from '../../shared/base/timing.ts';
-import { everyMs } from '../../shared/base/every.ts';
+import { Ticker } from '../../shared/base/ticker.ts';
 import { Inbox } from '../../shared/base/inbox.ts';
 import type { ProposerTrace } from './trace.ts';
 import { traced } from '../../shared/trace/role-trace.ts';
@@ -73,6 +73,7 @@ export interface ProposerNodePorts {
   readonly onFatal: (error: unknown) => void;
 }
 
+/** Between ticks while something waits. Otherwise there is one for each heartbeat. */
 const TICK_MS = 25;
 
 export class ProposerNode {
@@ -84,13 +85,13 @@ export class ProposerNode {
   readonly #inbox: Inbox<ProposerEvent, ProposerEffect>;
   readonly #timing: Timing;
   readonly #delays: Delays;
+  readonly #ticker: Ticker;
   /** What is to be done when the machine has taken each new configuration. */
   readonly #onConfigured: (() => void)[] = [];
   /** What the machine adds to its time limits. */
   #slack: Slack = { roundMs: 0, silenceMs: 0 };
   #gapFillAt = -Infinity;
   readonly #afterTurn: (() => void)[] = [];
-  #stopTicks = (): void => undefined;
   #onDrained = (): void => undefined;
 
   constructor(options: ProposerNodeOptions, ports: ProposerNodePorts) {
@@ -103,18 +104,14 @@ export class ProposerNode {
     this.machine = new Proposer(self, quorum, [...proposers], encodeEntry({ kind: 'no-op' }), machine);
     this.#inbox = this.#makeInbox();
     this.#delays = new Delays(timing, machine.silenceMsMin);
+    this.#ticker = new Ticker(clock, Math.min(TICK_MS, heartbeatMs), heartbeatMs, () => this.#tick());
     this.history = new History(options.history);
     this.intake = new Intake({ clock, post: this.post.bind(this), stoppedBecause, proposalsMax });
     this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs });
   }
 
   start(): void {
-    this.#stopTicks = everyMs(this.#ports.clock, TICK_MS, () => {
-      this.#followDelays();
-      this.intake.tick(2 * this.#roundMs);
-      this.post({ kind: 'tick' });
-      this.ownSessions.tick();
-    });
+    this.#ticker.start();
   }
 
   post(event: ProposerEvent): void {
@@ -154,7 +151,7 @@ export class ProposerNode {
   }
 
   stop(): void {
-    this.#stopTicks();
+    this.#ticker.stop();
     this.#inbox.stop();
   }
 
@@ -165,6 +162,15 @@ export class ProposerNode {
 
   get #roundMs(): number {
     return this.#timing.roundMs + this.#slack.roundMs;
+  }
+
+  /** Whether the machine needs the next tick soon shows at the end of its turn. */
+  #tick(): boolean {
+    this.#followDelays();
+    this.intake.tick(2 * this.#roundMs);
+    this.post({ kind: 'tick' });
+    this.ownSessions.tick();
+    return false;
   }
 
   #followDelays(): void {
@@ -197,6 +203,7 @@ export class ProposerNode {
       () => {
         this.#inbox.handleNow({ kind: 'turn' });
         onTurnEnd();
+        if (this.machine.needsTick) this.#ticker.wake();
         for (const callback of this.#afterTurn.splice(0)) callback();
       },
     );

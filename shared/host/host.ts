@@ -15,7 +15,7 @@ import { shortened, SynodError } from '../base/errors.ts';
 import { quorumOf } from '../membership/configuration.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
-import { everyMs } from '../base/every.ts';
+import { everyBeat } from '../base/ticker.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { Clock, Random } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
@@ -400,9 +400,9 @@ export class Host {
     own.start();
   }
 
-  /** Calls `tick` about every `ms` milliseconds until the host has stopped. */
+  /** Calls `tick` at each multiple of `ms` milliseconds until the host has stopped. */
   every(ms: number, tick: () => void): void {
-    this.#timers.push(everyMs(this.clock, ms, tick));
+    this.#timers.push(everyBeat(this.clock, ms, tick));
   }
 
   /** Ends the process until an operator acts. Answers that were given in this tick of the event loop still leave. */

@@ -55,7 +55,7 @@ export type RosterEvent =
   | { readonly kind: 'asked-in-doubt'; readonly introduction: Introduction; readonly token: number }
   /** The state of the `persist` effect with this token is durable. */
   | { readonly kind: 'persisted'; readonly token: number }
-  /** At least every 250 ms. `position`: the newest synced journal position. */
+  /** At least every 250 ms until it speaks, then every second. `position`: the newest synced journal position. */
   | { readonly kind: 'tick'; readonly position: number }
   /** Report start and position to all acceptors now, for example before the process ends. */
   | { readonly kind: 'announce'; readonly position: number }

@@ -15,6 +15,17 @@ export const realClock: Clock = {
   },
 };
 
+/** The same, with timers that do not keep the process alive. */
+export const backgroundClock: Clock = {
+  now: () => performance.now(),
+  after(ms, callback) {
+    const timer = setTimeout(callback, Math.min(ms, TIMER_MS_MAX)).unref();
+    return () => {
+      clearTimeout(timer);
+    };
+  },
+};
+
 /** Chance for jitter and election timeouts. Nothing that must be unguessable or unique comes from here. */
 export const realRandom: Random = { next: () => Math.random() };
 

@@ -4,7 +4,9 @@
  */
 import { join } from 'node:path';
 import type { Disk } from '../base/disk.ts';
+import { everyBeat } from '../base/ticker.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
+import { backgroundClock } from './clock.ts';
 import { inodeOf } from './files.ts';
 
 type OnGone = (reason: string) => void;
@@ -59,14 +61,11 @@ function watch(inodes: () => Inodes, onGone: OnGone): () => void {
       return undefined;
     }
   };
-  const timer = setInterval(() => {
+  const stop = everyBeat(backgroundClock, DEFAULT_TIMING.tickMs, () => {
     const file = gone();
     if (file === undefined) return;
-    clearInterval(timer);
+    stop();
     onGone(`${file} was removed or replaced while it was open`);
-  }, DEFAULT_TIMING.roundMs / 2);
-  timer.unref();
-  return () => {
-    clearInterval(timer);
-  };
+  });
+  return stop;
 }

@@ -38,7 +38,6 @@ export interface Heard {
   readonly at: number;
 }
 
-const EXCHANGE_MS = 1_000;
 /**
  * Acceptors that are no members any more are asked less often. They may not know that yet, or have forgotten it with their disks; and to
  * an acceptor that was away for long, they can name the present members. Milliseconds.
@@ -50,7 +49,6 @@ export class Contacts {
   readonly #clock: Clock;
   /** By id and address. */
   readonly #heard = new Map<string, Heard>();
-  #askedAt = -Infinity;
   #formerAt = -Infinity;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
   #asking: { readonly id: string; readonly since: number; trouble?: string | undefined } | undefined;
@@ -70,10 +68,9 @@ export class Contacts {
     return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
   }
 
+  /** Call it every second. */
   tick(): void {
     const now = this.#clock.now();
-    if (now - this.#askedAt < EXCHANGE_MS) return;
-    this.#askedAt = now;
     const { history, listed } = this.#own;
     const newest = history.at(-1);
     const former = now - this.#formerAt < FORMER_MS ? [] : [...this.#needed(), ...listed];

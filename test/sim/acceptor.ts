@@ -3,7 +3,6 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { openDiskIdentity, writeRoster } from '../../shared/journal/index.ts';
 import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
 import type { OpenedJournal } from '../../shared/journal/index.ts';
-import { TICK_MS } from '../../services/acceptor/core.ts';
 import type { Core, CorePorts } from '../../services/acceptor/core.ts';
 import { Followers, type FollowerPorts } from '../../services/acceptor/followers.ts';
 import type { Limits } from '../../services/acceptor/limits.ts';
@@ -37,6 +36,9 @@ import { SimDisk } from './disk.ts';
 import type { SimLearner } from './learner.ts';
 import { hex, SimNode, type World } from './node.ts';
 import type { SimProposer } from './proposer.ts';
+
+/** Between looks at the trace and the journal. */
+const LOOK_MS = 100;
 
 export const CLUSTER = 'c1'.repeat(16);
 /** Milliseconds between two starts of a process that could not start for want of space. */
@@ -300,10 +302,8 @@ export class SimAcceptor extends SimNode {
     own.start();
     let { journal } = this;
     let { first = 0, hasRoom = true } = journal ?? {};
-    this.every(TICK_MS, () => {
-      world.stir();
+    this.every(LOOK_MS, () => {
       world.watch?.drain(this.name);
-      own.tick();
       if (journal !== undefined && hasRoom && !journal.hasRoom) world.count('journal without room');
       if (journal !== undefined && journal.first > first) world.count('journal trimmed');
       if (journal !== this.journal && disk.damage === 'emptied') world.count('refused disk: emptied');

@@ -4,7 +4,6 @@ import { initialise } from '../../services/acceptor/reconfiguration/founding.ts'
 import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallAnswer } from '../../services/acceptor/calls.ts';
-import { TICK_MS } from '../../services/acceptor/core.ts';
 import type { Core } from '../../services/acceptor/core.ts';
 import { Configurations } from '../../services/acceptor/reconfiguration/configurations.ts';
 import type { ConfigurationsPorts } from '../../services/acceptor/reconfiguration/configurations.ts';
@@ -25,6 +24,9 @@ import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { Prng } from './prng.ts';
 import { silentLog } from './silent-log.ts';
 import { accept, classic, LOG, prepare, words } from './paxos.ts';
+
+/** Time passes in such steps. */
+const STEP_MS = 25;
 
 export interface Call {
   readonly from: number;
@@ -102,7 +104,7 @@ export class Cluster {
 
   /** Makes a cluster of acceptors that run on empty disks. Resolves when they speak. */
   async init(ids = [1, 2, 3]): Promise<void> {
-    for (let record: InitRecord = { cluster: '' }; record.isFinished !== true; await this.run(TICK_MS))
+    for (let record: InitRecord = { cluster: '' }; record.isFinished !== true; await this.run(STEP_MS))
       ({ record } = await stepInit(record, this.initPorts(ids)));
     await this.until(() => ids.every((id) => this.own(id).standing.speaks));
   }
@@ -170,7 +172,7 @@ export class Cluster {
 
   async run(ms: number): Promise<void> {
     const end = this.clock.now() + ms;
-    await this.until(() => this.clock.now() >= end, ms + TICK_MS);
+    await this.until(() => this.clock.now() >= end, ms + STEP_MS);
   }
 
   async until(isSo: () => boolean, ms = 20_000): Promise<void> {
@@ -182,8 +184,7 @@ export class Cluster {
         const standings = [...this.running.values()].map(({ own }) => own.standing);
         throw new Error(`not so after ${ms} ms: ${JSON.stringify([this.ends, standings])}`);
       }
-      this.clock.advance(TICK_MS);
-      for (const { own } of this.running.values()) own.tick();
+      this.clock.advance(STEP_MS);
     }
   }
 
@@ -278,7 +279,7 @@ export class Cluster {
   async end(id: number, log = LOG): Promise<void> {
     for (const disk of ['one', 'two'])
       this.own(id).core!.post({ kind: 'learner', from: disk, disk, message: { kind: 'ended', log } });
-    await this.run(TICK_MS);
+    await this.run(STEP_MS);
   }
 
   #newId(digits: number): string {

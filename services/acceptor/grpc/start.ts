@@ -2,7 +2,6 @@
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { markRefused, requireUnrefused } from '../../../shared/journal/index.ts';
-import { TICK_MS } from '../core.ts';
 import type { Core } from '../core.ts';
 import { Configurations } from '../reconfiguration/configurations.ts';
 import type { ConfigurationsPorts } from '../reconfiguration/configurations.ts';
@@ -218,9 +217,6 @@ class AcceptorProcess implements RunningAcceptor {
       onAnswered: callMetrics(host.metrics),
     });
     this.#exposeGauges(own);
-    host.every(TICK_MS, () => {
-      own.tick();
-    });
     host.every(UNUSED_MS, () => {
       this.#peers.closeUnused();
     });

@@ -110,7 +110,7 @@ export class Changes {
   }
 
   /**
-   * Call it a few times a second while this acceptor is a complete member. `voted`: a successor that it has voted for. If that may be
+   * Call it every second while this acceptor is a complete member. `voted`: a successor that it has voted for. If that may be
    * chosen, nobody should have to wait for the next change to find out.
    */
   tick(voted: Configuration | undefined): void {

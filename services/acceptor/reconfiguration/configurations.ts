@@ -6,6 +6,7 @@
  *   standby     ─ an empty disk, or one that was removed: it follows the changes, and waits until a configuration names it
  */
 import { SynodError } from '../../../shared/base/errors.ts';
+import { everyBeat } from '../../../shared/base/ticker.ts';
 import { idsOf, positionIn } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
@@ -16,7 +17,7 @@ import type { Finding } from '../../../shared/membership/roster.ts';
 import { withNewer } from '../../../shared/membership/successor.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import type { Standing } from '../../../shared/wire/codec/succession.ts';
-import { Core } from '../core.ts';
+import { Core, TICK_MS } from '../core.ts';
 import type { CoreOptions, CorePorts } from '../core.ts';
 import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
@@ -72,6 +73,7 @@ export class Configurations implements Own {
   /** Why an empty disk was refused a place in the first configuration. */
   #refusal: Refusal | undefined;
   #life: 'opening' | 'running' | 'ending' = 'opening';
+  #stopTicks = (): void => undefined;
 
   constructor(data: DataDirectory, options: ConfigurationsOptions, ports: ConfigurationsPorts) {
     this.acceptor = options.id;
@@ -102,11 +104,11 @@ export class Configurations implements Own {
     this.#life = 'running';
     for (const epoch of this.#epochs.values()) startEpoch(epoch);
     this.#follow();
+    this.#stopTicks = everyBeat(this.#ports.clock, TICK_MS, () => this.#tick());
+    this.#tick();
   }
 
-  /** Call it every `TICK_MS`. */
-  tick(): void {
-    for (const { core } of this.#epochs.values()) core.tick();
+  #tick(): void {
     if (this.#life !== 'running') return;
     this.contacts.tick();
     if (this.canVote && this.history.length > 0) this.changes.tick(this.proposed);
@@ -131,6 +133,7 @@ export class Configurations implements Own {
   /** Writes what is queued and closes the journals. */
   async close(): Promise<void> {
     this.#life = 'ending';
+    this.#stopTicks();
     await this.#journals.close();
     await Promise.all([...this.#epochs.values()].map(closeEpoch));
   }

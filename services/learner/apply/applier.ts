@@ -42,6 +42,8 @@ export interface ApplierOptions {
   readonly onReplaced: (log: string) => void;
   /** Called whenever a command has paused: the time for `putBack`. */
   readonly onPaused?: (() => void) | undefined;
+  /** `needsTick` may have become true. */
+  readonly onNeedsTick?: () => void;
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -108,8 +110,14 @@ export class Applier {
       () => {
         for (const log of this.#fresh) this.#schedule(log);
         this.#fresh.clear();
+        if (this.needsTick) options.onNeedsTick?.();
       },
     );
+  }
+
+  /** Slots are missing, or wait for their turn or for room. */
+  get needsTick(): boolean {
+    return this.#machine.behind > 0 || this.#work.size > 0 || this.#onProgress.size > 0 || this.#backlog.isFull;
   }
 
   /** Whether something waits for the next save. */
@@ -214,7 +222,7 @@ export class Applier {
     return this.#untilOrShort(log, () => this.#backlog.hasRoomFor(log));
   }
 
-  /** Call often: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
+  /** Call often while `needsTick`: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
   tick(): void {
     // Space may never come, so the memory of such commands must not hold up other logs.
     if (this.#work.size > 0 && this.#paused.areTooLarge) this.#rewind(this.#shortOf('space'), NO_SPACE_FOR_COMMAND);
@@ -425,6 +433,7 @@ export class Applier {
         resolve();
       };
       this.#onProgress.add(listener);
+      this.#options.onNeedsTick?.();
     });
   }
 }

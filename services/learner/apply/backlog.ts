@@ -87,14 +87,15 @@ export class Backlog {
   }
 
   /**
-   * Call it a few times a second. On a disk that is full, every save waits, and so does all that would free it. So large plain logs leave the
+   * Call it a few times a second while it returns true. On a disk that is full, every save waits, and so does all that would free it. So large plain logs leave the
    * last of it to the others, above all to the commands that trim and end logs. Their values stay at the acceptors.
    */
-  look(): void {
+  look(): boolean {
     if (this.bytes < this.bytesMax / 2) this.#shortage.end();
     this.#isNearlyFull = this.#store.isNearlyFull;
     const logs = this.#isNearlyFull ? [...this.#store.logs()] : [];
     const large = logs.filter(({ log, bytes }) => bytes >= LARGE_LOG_BYTES && !log.startsWith(RESERVED_LOG_PREFIX));
     this.#withoutSpace = new Set(large.map(({ log }) => log));
+    return this.bytes > 0;
   }
 }

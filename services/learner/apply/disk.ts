@@ -26,11 +26,12 @@ export class Saving {
     return this.#since === undefined ? 0 : this.#clock.now() - this.#since;
   }
 
-  save(): void {
-    if (this.#since !== undefined) return;
+  /** False if all is on disk. */
+  save(): boolean {
+    if (this.#since !== undefined) return true;
     // Only now: what is removed waits in memory for its save, which a full disk may delay for long.
     this.#store.sweep(SWEPT_ROWS);
-    if (this.#store.unsavedBytes === 0) return;
+    if (this.#store.unsavedBytes === 0) return false;
     this.#since = this.#clock.now();
     this.#store.save().then(
       (slots) => {
@@ -41,6 +42,7 @@ export class Saving {
       // The replica reports its failure itself.
       () => undefined,
     );
+    return true;
   }
 }
 

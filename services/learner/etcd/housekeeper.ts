@@ -4,7 +4,7 @@
  * others the work.
  */
 import type { Clock } from '../../../shared/base/clock.ts';
-import { everyMs } from '../../../shared/base/every.ts';
+import { Ticker } from '../../../shared/base/ticker.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
 import { isSwept } from '../../../shared/kv/compaction.ts';
 import type { Head } from '../../../shared/kv/head.ts';
@@ -53,25 +53,31 @@ export class Housekeeper {
   #settlingMs = 0;
   /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. */
   #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
-  #stopTimer: (() => void) | undefined;
+  #ticker: Ticker | undefined;
 
   constructor(ports: HousekeeperPorts) {
     this.#ports = ports;
   }
 
   start(): void {
-    this.#stopTimer = everyMs(this.#ports.clock, STEP_MS, () => this.#work());
+    const { clock, timing } = this.#ports;
+    this.#ticker = new Ticker(clock, STEP_MS, timing.tickMs, () => {
+      this.#work();
+      return this.#applied !== undefined && !isAtRest(this.#applied);
+    });
+    this.#ticker.start();
   }
 
   stop(): void {
-    this.#stopTimer?.();
-    this.#stopTimer = undefined;
+    this.#ticker?.stop();
+    this.#ticker = undefined;
   }
 
   /** After every command; with undefined when the log stops. */
   see(applied: Applied | undefined): void {
     this.#applied = applied;
     if (applied === undefined) return;
+    if (!isAtRest(applied)) this.#ticker?.wake();
     const { compacted, swept, sweepAt, marks } = applied.head;
     const isDone = isSwept(applied.head);
     if (isDone) this.#sweeping = undefined;
@@ -84,9 +90,9 @@ export class Housekeeper {
   /** Moves the clock when a lease may be over, or before too much time has passed to be counted; and sweeps. */
   #work(): void {
     const { clock, timing, time, batcher, rank, ready } = this.#ports;
-    if (this.#isWorking || this.#applied === undefined || this.#stopTimer === undefined) return;
+    if (this.#isWorking || this.#applied === undefined || this.#ticker === undefined) return;
     const { head, due } = this.#applied;
-    if (due === undefined && isSwept(head)) return;
+    if (isAtRest(this.#applied)) return;
     const now = clock.now();
     const delayMs = Math.min(rank(), RANK_MAX) * STEP_MS;
     const isTickTime =
@@ -119,6 +125,10 @@ export class Housekeeper {
     if (before?.compacted !== compacted) this.#sweeping = { compacted, left, events };
     return this.#ports.batcher.submit({ request: { $case: 'sweep', value: { events } } });
   }
+}
+
+function isAtRest({ head, due }: Applied): boolean {
+  return due === undefined && isSwept(head);
 }
 
 function hasWorkLeft({ head, due }: Applied): boolean {

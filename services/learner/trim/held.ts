@@ -54,8 +54,8 @@ export class HeldReports {
     }
   }
 
-  /** Call a few times a second. */
-  tick(): void {
+  /** Call a few times a second after a change, and while it returns true. */
+  tick(): boolean {
     for (const log of this.#stopped.takeChanged()) {
       if (this.#stopped.isIrreparable(log) === this.#irreparable.has(log)) continue;
       if (!this.#irreparable.delete(log)) this.#irreparable.add(log);
@@ -67,6 +67,7 @@ export class HeldReports {
     }
     this.#changed.clear();
     for (const acceptor of this.#untold.keys()) this.#tellMore(acceptor);
+    return this.#untold.size > 0;
   }
 
   #tell(acceptor: number, log: string, held: number): void {

@@ -5,7 +5,7 @@
  * no more Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
-import { everyMs } from '../../../shared/base/every.ts';
+import { everyBeat } from '../../../shared/base/ticker.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { ToAcceptor } from '../../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
@@ -41,21 +41,19 @@ export const QUEUE_BYTES = 4 * WINDOW_BYTES;
 /** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
 const FRAME_BYTES = 1024 * 1024;
 /**
- * Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another
- * start. Milliseconds.
+ * Between heartbeats, which measure the round trip. An acceptor gives the session of a proposer that was silent for two
+ * of them to another start. Milliseconds.
  */
-const EMPTY_FRAME_MS = 250;
-/** Every fourth of them carries a heartbeat, which measures the round trip. */
-const HEARTBEAT_EVERY = 4;
+const PULSE_MS = 1_000;
 /** Three heartbeats. A connection that was cut stands much longer. Milliseconds. */
-const UNREACHABLE_MS = 3 * HEARTBEAT_EVERY * EMPTY_FRAME_MS;
+const UNREACHABLE_MS = 3 * PULSE_MS;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
   readonly #links: readonly AcceptorLink[];
   /** Messages of this turn, in their order. */
   #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
-  #stopEmptyFrames: (() => void) | undefined;
+  #stopPulses: (() => void) | undefined;
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
   constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
@@ -65,10 +63,8 @@ export class AcceptorLinks {
 
   start(): void {
     for (const { stream } of this.#links) stream.start();
-    let frames = 0;
-    this.#stopEmptyFrames = everyMs(this.#ports.clock, EMPTY_FRAME_MS, () => {
-      const hasHeartbeat = frames++ % HEARTBEAT_EVERY === 0;
-      for (const { member, stream } of this.#links) stream.send(hasHeartbeat ? member.pulse() : encodeToAcceptor([]));
+    this.#stopPulses = everyBeat(this.#ports.clock, PULSE_MS, () => {
+      for (const { member, stream } of this.#links) stream.send(member.pulse());
     });
   }
 
@@ -160,7 +156,7 @@ export class AcceptorLinks {
   }
 
   close(): void {
-    this.#stopEmptyFrames?.();
+    this.#stopPulses?.();
     for (const { member, stream } of this.#links) {
       stream.close();
       member.close();

@@ -23,7 +23,7 @@ import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts'
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
-import { everyMs } from '../../../shared/base/every.ts';
+import { everyBeat } from '../../../shared/base/ticker.ts';
 import { readMs, SessionTables } from '../session-tables.ts';
 import type { Table, TableRequest } from '../session-tables.ts';
 
@@ -142,7 +142,7 @@ export class LearnerLinks {
       for (const link of this.#links) this.#look(link);
     };
     look();
-    this.#stopLooking = everyMs(this.#ports.clock, this.#ports.timing.tickMs, look);
+    this.#stopLooking = everyBeat(this.#ports.clock, this.#ports.timing.tickMs, look);
   }
 
   /**

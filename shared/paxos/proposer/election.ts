@@ -2,6 +2,7 @@
  * Which proposers are alive, and which logs they lead, as far as heartbeats tell. Safety does not depend on it: a wrong
  * guess costs a message.
  */
+import { beatOf } from '../../base/ticker.ts';
 import { formatBallot, sameBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
 import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';
@@ -27,7 +28,8 @@ export class Election {
   #ledDigest = 0;
   #added: LedLog[] = [];
   #removed: string[] = [];
-  #heartbeatAt = -Infinity;
+  /** The period in which the last heartbeat was sent. */
+  #beat = -1;
   #lateMs = 0;
 
   constructor(ctx: Context, peers: readonly number[]) {
@@ -207,11 +209,20 @@ export class Election {
 
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
+  /** A peer may turn out to be silent before the next heartbeat is due. */
+  get missesHeartbeat(): boolean {
+    const { now, options } = this.#ctx;
+    for (const { alive, heardAt, silenceMs } of this.#peers.values())
+      if (alive && now - heardAt > silenceMs - options.heartbeatMs) return true;
+    return false;
+  }
+
   /** Sends heartbeats that are due. Returns the peers that fell silent, with the logs that they led. */
   onTick(): { readonly peer: number; readonly led: LedLog[] }[] {
     const { now, options, self } = this.#ctx;
-    if (now - this.#heartbeatAt >= options.heartbeatMs) {
-      this.#heartbeatAt = now;
+    const beat = beatOf(now, options.heartbeatMs);
+    if (beat !== this.#beat) {
+      this.#beat = beat;
       const heartbeat: Heartbeat = {
         kind: 'heartbeat',
         proposer: self.proposer,

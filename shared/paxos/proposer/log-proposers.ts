@@ -50,6 +50,10 @@ export class LogProposers {
     return this.#byLog.values();
   }
 
+  get needsTick(): boolean {
+    return this.#active.size > 0;
+  }
+
   /** Gives a proposal to the leader of its log; at the end of the turn it is sent or routed. */
   enqueue(proposal: Proposal): void {
     const leader = this.of(proposal.log);

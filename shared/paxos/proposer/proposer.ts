@@ -76,6 +76,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#probe.failures;
   }
 
+  /** Whether something waits for a time limit. Otherwise one tick for each heartbeat is enough. */
+  get needsTick(): boolean {
+    const { pending, isDraining } = this.#ctx;
+    if (pending.size > 0 || isDraining || this.#wasPaused) return true;
+    return this.#proposers.needsTick || this.#routing.hasOrphans || this.#election.missesHeartbeat;
+  }
+
   step(event: ProposerEvent, moment: Moment): ProposerEffect[] {
     const ctx = this.#ctx;
     ctx.now = moment.now;

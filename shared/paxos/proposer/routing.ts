@@ -53,6 +53,11 @@ export class Routing {
     return this.#election.ledBy(log) ?? leader?.candidacy.leader;
   }
 
+  /** Logs wait for their turn to be taken over. */
+  get hasOrphans(): boolean {
+    return this.#orphans.size > 0;
+  }
+
   // ── at the end of a turn ───────────────────────────────────────────────────────────────────────────────────────────
 
   /** Sends what waits for a log to its leader, or campaigns. */

@@ -1,15 +1,15 @@
-import { everyMs } from '../../base/every.ts';
+import { beatOf, everyBeat } from '../../base/ticker.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Metrics } from './metrics.ts';
 
 /** A shorter interval would cost an idle process more than its own work. */
-const TICK_MS = 100;
+const TICK_MS = 500;
 
 /**
- * Measures how long the event loop is blocked: a timer is due every 100 ms, and the time by which it is late is how
+ * Measures how long the event loop is blocked: a timer is due every 500 ms, and the time by which it is late is how
  * long everything else in the process had to wait as well. A block that ends before the timer is due does not count, so
- * the result is up to 100 ms too low. That is exact enough for what it is used for: `/livez`, `/readyz` of acceptors,
- * and alerts on half a second and more.
+ * the result is up to 500 ms too low, less if blocks recur. That is exact enough for what it is used for: `/livez`,
+ * `/readyz` of acceptors, and alerts on a lag that lasts.
  */
 export class EventLoop {
   readonly #clock: Clock;
@@ -20,12 +20,12 @@ export class EventLoop {
 
   constructor(clock: Clock, role: string, metrics: Metrics | undefined) {
     this.#clock = clock;
-    this.#expected = clock.now() + TICK_MS;
-    this.#stop = everyMs(clock, TICK_MS, () => {
+    this.#expected = dueAfter(clock.now());
+    this.#stop = everyBeat(clock, TICK_MS, () => {
       const now = clock.now();
       this.#last = Math.max(0, now - this.#expected);
       this.#worst = Math.max(this.#worst, this.#last);
-      this.#expected = now + TICK_MS;
+      this.#expected = dueAfter(now);
     });
     metrics?.gaugeOf(
       `synod_${role}_event_loop_lag_seconds`,
@@ -49,4 +49,8 @@ export class EventLoop {
   stop(): void {
     this.#stop();
   }
+}
+
+function dueAfter(now: number): number {
+  return (beatOf(now, TICK_MS) + 1) * TICK_MS;
 }

@@ -39,7 +39,7 @@ export const BATCH_BUCKETS: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 
 
 /**
  * prom-client samples the delay of the event loop every 10 ms, which wakes an idle process 100 times per second.
- * `EventLoop` measures the same ten times less often, so these samples are switched off: the timer gets the longest
+ * `EventLoop` measures the same much less often, so these samples are switched off: the timer gets the longest
  * interval that there is.
  */
 const SAMPLED = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'].map((of) => `nodejs_eventloop_lag_${of}_seconds`);

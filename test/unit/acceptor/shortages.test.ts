@@ -74,8 +74,7 @@ async function started(limits: Partial<SpaceLimits> = {}, queueBytes = Infinity)
   const pass = async (seconds: number): Promise<void> => {
     for (let ms = TICK_MS; ms <= 1_000 * seconds; ms += TICK_MS) {
       clock.advance(TICK_MS);
-      core.tick();
-      if (ms % 1_000 === 0) await settled();
+      await settled();
     }
   };
   const tell = (message: LearnerToAcceptor): void => core.post({ kind: 'learner', from: 'l', disk: 'l1', message });

@@ -153,7 +153,7 @@ describe('heartbeats', () => {
     peer.announce();
     other.out.splice(0);
     expect(election.ledBy('x')).toBeUndefined();
-    run(100);
+    run(150);
     expect([election.ledBy('x'), election.ledBy('y')]).toEqual([2, 2]);
   });
 

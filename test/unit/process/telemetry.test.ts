@@ -98,13 +98,13 @@ describe('the event loop', () => {
   test('is late by as much as its timers were, and by what the present one is late already', () => {
     const clock = new TestClock();
     const loop = new EventLoop(clock, 'acceptor', undefined);
-    clock.advance(100);
+    clock.advance(500);
     expect(loop.lagMs).toBe(0);
-    clock.advance(130);
+    clock.advance(530);
     expect(loop.lagMs).toBe(30);
     expect(loop.takeWorstMs()).toBe(30);
     loop.stop();
-    clock.advance(450);
+    clock.advance(820);
     expect(loop.lagMs).toBe(350);
   });
 

@@ -6,7 +6,9 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import { openData } from '../../../services/acceptor/grpc/start.ts';
 import type { Data } from '../../../services/acceptor/grpc/start.ts';
 import type { Journal } from '../../../shared/journal/port.ts';
+import { backgroundClock } from '../../../shared/process/clock.ts';
 import { watchFile } from '../../../shared/process/watched.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
 import { entry, open } from '../journal/support.ts';
 
@@ -50,13 +52,14 @@ describe('the folder of an acceptor', () => {
   let data: Data;
   let journal: Journal;
   let lost: string[];
+  const clock = new ManualClock();
   const path = (name = ''): string => join(folder, 'data', name);
   const replace = (name: string): void => {
     copyFileSync(path(name), path('copy'));
     renameSync(path('copy'), path(name));
   };
   const looked = (): string[] => {
-    jest.advanceTimersByTime(250);
+    clock.advance(1_000);
     return lost;
   };
   /** Three entries fill a segment. */
@@ -72,15 +75,13 @@ describe('the folder of an acceptor', () => {
 
   beforeEach(async () => {
     // Only the looks at the files stand still.
-    jest.useFakeTimers({
-      doNotFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'nextTick', 'performance', 'Date'],
-    });
+    jest.spyOn(backgroundClock, 'after').mockImplementation((ms, callback) => clock.after(ms, callback));
     lost = [];
     await start();
   });
   afterEach(async () => {
     await stop();
-    jest.useRealTimers();
+    jest.restoreAllMocks();
   });
 
   test.each(['began', 'found at its start'])('is lost when a segment that it %s is replaced by a copy', async (how) => {

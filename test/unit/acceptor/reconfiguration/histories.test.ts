@@ -315,7 +315,7 @@ describe('12: a dead successor', () => {
   test('is not finished if its members die after a vote, and gives way to another change if it cannot be chosen', async () => {
     const [cluster, dead] = await planned();
     await cluster.wait(cluster.own(1).peer.ballot(dead.previous, classic(1), dead));
-    await cluster.run(3_000);
+    await cluster.run(3_500);
     expect(await cluster.find([1, 2])).toBe('-');
     expect((await cluster.change({ add: await cluster.newcomers(6) })).change).toBe('add 6');
   });
@@ -461,7 +461,7 @@ describe('16: a forgotten learner disk', () => {
     for (const id of [1, 2]) tell(id, 'lost');
     await cluster.complete(await cluster.replace(3));
     for (const disk of reporting) tell(3, disk);
-    await cluster.run(300);
+    await cluster.run(1_100);
     return [...cluster.own(3).core!.machine.state.status([LOG])][0]?.floor;
   }
 
