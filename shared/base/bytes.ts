@@ -10,19 +10,23 @@ const SHARED_BYTES_MAX = 2_048;
 /** Up to this length, an array has no buffer until somebody asks for one. */
 export const INLINE_BYTES_MAX = 64;
 
-let block = new Uint8Array(0);
+/** So many bytes are copied one by one in the time that it takes to make a view of them. */
+const LOOP_BYTES_MAX = 96;
+
+let block = new ArrayBuffer(BLOCK_BYTES);
 let used = 0;
 
 /** Zero bytes. They share a block with others and keep all of it in memory, so this is not for what stays. */
 export function briefBytes(length: number): Uint8Array {
   // A length that is no number must not get into `used`: all later callers, in all logs, would get empty arrays.
   if (!(length >= 0 && length <= SHARED_BYTES_MAX)) return new Uint8Array(length);
-  if (used + length > block.length) {
-    block = new Uint8Array(BLOCK_BYTES);
+  if (used + length > BLOCK_BYTES) {
+    block = new ArrayBuffer(BLOCK_BYTES);
     used = 0;
   }
   used += length;
-  return block.subarray(used - length, used);
+  // Several times as fast as `subarray`.
+  return new Uint8Array(block, used - length, length);
 }
 
 /** A copy that does not stay. */
@@ -30,6 +34,20 @@ export function briefCopy(bytes: Uint8Array): Uint8Array {
   const copy = briefBytes(bytes.length);
   copy.set(bytes);
   return copy;
+}
+
+/** A copy of bytes [from, to) that does not stay. */
+export function briefPart(bytes: Uint8Array, from: number, to: number): Uint8Array {
+  const part = to - from <= INLINE_BYTES_MAX ? new Uint8Array(to - from) : briefBytes(to - from);
+  putPart(part, 0, bytes, from, to);
+  return part;
+}
+
+/** Writes bytes [from, to) at `at`; returns the position after them. */
+export function putPart(out: Uint8Array, at: number, bytes: Uint8Array, from: number, to: number): number {
+  if (to - from > LOOP_BYTES_MAX) out.set(bytes.subarray(from, to), at);
+  else for (let i = from, j = at; i < to; i++, j++) out[j] = bytes[i] as number;
+  return at + to - from;
 }
 
 /** A copy in memory of its own, for what stays: a view keeps all of its message or row. `slice` copies nothing where the bytes are a Buffer. */
@@ -72,8 +90,9 @@ export function putUint32(bytes: Uint8Array, at: number, n: number): void {
 }
 
 export function uint32At(bytes: Uint8Array, at: number): number {
-  const byte = (i: number): number => bytes[at + i] ?? 0;
-  return ((byte(0) << 24) | (byte(1) << 16) | (byte(2) << 8) | byte(3)) >>> 0;
+  return (
+    (((bytes[at] ?? 0) << 24) | ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0)) >>> 0
+  );
 }
 
 /** The same in eight bytes, for whole numbers below 2^53. */

@@ -8,9 +8,11 @@ import {
   ResponseHeader,
 } from '../wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts';
+import type { Counts } from './counts.ts';
 import { Refusal } from './errors.ts';
 import { boundsOf, countKeys, eachKey, keyValue, PAUSE_BYTES, withValues } from './reading.ts';
 import type { AnswerRows, Found, Readable } from './reading.ts';
+import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 
 const NOTHING = new Uint8Array(0);
@@ -36,13 +38,15 @@ export function* select(
   now: Readable,
   request: RangeRequest,
   take: (found: Found) => void,
+  counts?: Counts,
 ): Steps<Omit<RangeResponse, 'kvs'>> {
   const { countOnly, keysOnly, sortTarget } = request;
   const revision = revisionOf(request.revision, now);
   const limit = request.limit > 0n ? Number(request.limit) : Infinity;
   const needsSorting = isSorted(request);
   // Without an order, as in etcd, only the first keys are sorted.
-  const isCutEarly = (!needsSorting || request.sortOrder === Order.NONE) && !hasFilters(request);
+  const isFiltered = hasFilters(request);
+  const isCutEarly = (!needsSorting || request.sortOrder === Order.NONE) && !isFiltered;
   const bounds = boundsOf(request.key, request.rangeEnd);
   const counting = countKeys(rows, bounds, revision, now, rows.hold);
   const give = (found: Found): void => {
@@ -54,23 +58,31 @@ export function* select(
   const unsorted: Found[] = [];
   let count = 0;
   let passed = 0;
+  /** How many keys there are, if an earlier page has left that; and the first key that is left to the next page. */
+  let known: number | undefined;
+  let following: Uint8Array | undefined;
   const hasAll = (): boolean => countOnly || (isCutEarly && passed > limit);
   const visit = (found: Found): void => {
-    count++;
-    if (hasAll() || !passes(request, found)) return;
+    if (count++ === 0 && limit < Infinity) known = counts?.of(revision, found.key, bounds.below);
+    if (count === limit + 1) following = found.key;
+    if (hasAll() || (isFiltered && !passes(request, found))) return;
     passed++;
     if (needsSorting) {
       rows.hold?.(found.key.length + (sortTarget === Target.VALUE ? found.state.size : 0));
       unsorted.push(found);
     } else if (passed <= limit) give(found);
   };
-  yield* eachKey(rows, now, bounds, revision, visit, () => counting !== undefined && hasAll());
-  if (counting !== undefined && hasAll()) count = yield* counting;
+  const isEnough = (): boolean => (known ?? counting) !== undefined && hasAll();
+  const firstPage = counting === undefined || !isCutEarly || limit >= 2 * PAGE ? PAGE : limit + 1;
+  yield* eachKey(rows, now, bounds, revision, visit, isEnough, firstPage);
+  if (known !== undefined) count = known;
+  else if (counting !== undefined && hasAll()) count = yield* counting;
+  if (following !== undefined) counts?.keep(revision, following, bounds.below, count - limit);
   if (needsSorting) for (const found of (yield* sort(rows, unsorted, request, limit)).slice(0, limit)) give(found);
   return { header: revisionHeader(now.revision), more: passed > limit, count: BigInt(count) };
 }
 
-export function withoutValue({ key, state }: Found): KeyValue {
+function withoutValue({ key, state }: Found): KeyValue {
   return keyValue(key, state, NOTHING);
 }
 
@@ -94,7 +106,7 @@ export function isSorted({ sortOrder, sortTarget }: RangeRequest): boolean {
 
 export function hasFilters(request: RangeRequest): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  return [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some((bound) => bound !== 0n);
+  return minModRevision !== 0n || maxModRevision !== 0n || minCreateRevision !== 0n || maxCreateRevision !== 0n;
 }
 
 function passes(request: RangeRequest, { state: { revision, create } }: Found): boolean {

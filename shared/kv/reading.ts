@@ -1,6 +1,6 @@
 /** Keys and values as they are, and as they were at an earlier revision. */
 import { compareBytes } from '../base/batch.ts';
-import { after, copyOf, textOfBytes } from '../base/bytes.ts';
+import { after, copyOf, partOf, textOfBytes } from '../base/bytes.ts';
 import type { Passed, ReadableRows, Row } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Head } from './head.ts';
@@ -145,7 +145,10 @@ export function* eachRow(
   }
 }
 
-/** Calls `visit` for each key of the range as it was at a revision, in order, until there are enough. */
+/**
+ * Calls `visit` for each key of the range as it was at a revision, in order, until there are enough. `firstPage`: how
+ * many keys to read at first. What a command reads decides results, so commands leave it out.
+ */
 export function* eachKey(
   rows: ReadableRows,
   now: Readable,
@@ -153,10 +156,12 @@ export function* eachKey(
   revision: number,
   visit: (found: Found) => void,
   isEnough = (): boolean => false,
+  firstPage = PAGE,
 ): Steps<void> {
   const pace = new Pace();
   for (let first: Uint8Array | undefined = from; first !== undefined && !isEnough();) {
-    const { items, next }: Page<Found> = pageOfKeys(rows, { from: first, below }, revision < now.deletedAt);
+    const size = first === from ? firstPage : PAGE;
+    const { items, next }: Page<Found> = pageOfKeys(rows, { from: first, below }, revision < now.deletedAt, size);
     const covered = { from: first, below: next ?? below };
     const marks = now.marks.filter((mark) => mark.revision <= revision && overlap(mark, covered));
     for (const found of items) {
@@ -166,27 +171,27 @@ export function* eachKey(
       visit(then === state ? found : { key, state: then });
     }
     first = next;
-    if (next !== undefined || rows.isTimeToPause?.() === true) yield;
+    if ((next !== undefined && !isEnough()) || rows.isTimeToPause?.() === true) yield;
   }
 }
 
 /** The first keys of a range with their newest stored states, in order. `withDeleted`: also those in `deleted` rows. */
-export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = false): Page<Found> {
-  const present = pageOf(rows, 'key', bounds);
+export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = false, size = PAGE): Page<Found> {
+  const present = pageOf(rows, 'key', bounds, size);
   if (!withDeleted) return present;
-  const deleted = pageOf(rows, 'deleted', { from: bounds.from, below: present.next ?? bounds.below });
+  const deleted = pageOf(rows, 'deleted', { from: bounds.from, below: present.next ?? bounds.below }, PAGE);
   const covered = { from: bounds.from, below: deleted.next };
   const items = [...present.items.filter(({ key }) => isWithin(covered, key)), ...deleted.items];
   return { items: items.sort((a, b) => compareBytes(a.key, b.key)), next: deleted.next ?? present.next };
 }
 
-function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds): Page<Found> {
+function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds, size: number): Page<Found> {
   const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](below);
   const items: Found[] = [];
-  let left = PAGE;
+  let left = size;
   // Nothing else may be read while the loop runs.
   for (const row of rows.range(rowKeys[kind](from), end)) {
-    const key = row.key.subarray(1);
+    const key = partOf(row.key, 1);
     items.push({ key, state: readKey(row.value) });
     if ((left -= placesOf(key)) <= 0) return { items, next: after(key) };
   }

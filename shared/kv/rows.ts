@@ -209,7 +209,7 @@ function putState(to: ByteWriter, { revision, sub, create, version, lease, size 
   else to.varint(1).raw(idBytes(lease));
 }
 
-function stateFrom(from: ByteReader): KeyState {
+export function stateFrom(from: ByteReader): KeyState {
   const revision = from.varint();
   const sub = from.varint();
   const create = from.varint();

@@ -2,7 +2,7 @@
  * Rows whose latest changes are in memory only. All reads go through the buffer, so a change can be read at once; the disk follows, one
  * transaction at a time. Answers therefore do not wait for a disk that has space: what was chosen is durable at the acceptors.
  */
-import { after } from '../base/bytes.ts';
+import { after, copyOf } from '../base/bytes.ts';
 import { textOfKey } from '../base/key-text.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, Effort, merge } from './changes.ts';
@@ -90,7 +90,8 @@ export class RowBuffer {
     if (change !== undefined) return change.value;
     const value = this.#rows.get(key);
     if (this.#kept.size >= KEPT.rows) this.#kept.clear();
-    if (key.length + (value?.length ?? 0) <= KEPT.bytes) this.#kept.set(text, value ?? null);
+    if (key.length + (value?.length ?? 0) <= KEPT.bytes)
+      this.#kept.set(text, value === undefined ? null : copyOf(value));
     return value;
   }
 
@@ -120,6 +121,11 @@ export class RowBuffer {
     // The changes that are leaving may be on disk already: they do not change it again.
     const [leaving, fresh] = [this.#leaving, this.#fresh.copy()];
     return {
+      get: (key) => {
+        const below = after(key);
+        const change = fresh.within(key, below)[0] ?? leaving.within(key, below)[0];
+        return change === undefined ? disk.get(key) : change.value;
+      },
       range: (from, below) =>
         fresh.over(leaving.over(disk.range(from, below), from, below, this.effort), from, below, this.effort),
       pass: (from, below, most) =>
@@ -128,10 +134,7 @@ export class RowBuffer {
           from,
           below,
           [leaving, fresh],
-          (key) => {
-            const [row] = disk.range(key, after(key));
-            return row !== undefined;
-          },
+          (key) => disk.get(key) !== undefined,
         ),
       isTooCostly: () => disk.isTooCostly?.() === true,
       close: () => {

@@ -1,5 +1,5 @@
 /** The rows of one log's state machine: in the learner's store, with a fingerprint that every command updates (R16). */
-import { after, briefCopy, copyOf } from '../base/bytes.ts';
+import { after, briefCopy, copyOf, partOf } from '../base/bytes.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
 import { textOfKey } from '../base/key-text.ts';
 import { decodeText } from '../base/text.ts';
@@ -12,7 +12,7 @@ import { ROWS_DIFFER } from './contents.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
-import type { Amount, RowSnapshot } from './rows.ts';
+import type { Amount } from './rows.ts';
 
 /** Rows that a command changed and that are read before others get their turn. */
 const READ_AT_ONCE = 1_000;
@@ -217,7 +217,7 @@ export class LogRows implements ReadableRows {
   *#between(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
     const end = below === undefined ? keys.machines(this.#log)[1] : keys.machine(this.#log, boundOf(below));
     for (const row of this.#buffer.range(keys.machine(this.#log, boundOf(from)), end)) {
-      const key = row.key.subarray(PREFIX_BYTES);
+      const key = partOf(row.key, PREFIX_BYTES);
       yield { key, value: this.#sound(key, row.value) };
     }
   }
@@ -243,22 +243,10 @@ export interface LogSnapshot {
 export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<LogSnapshot, 'failed'> {
   const snapshot = buffer.snapshot();
   return {
-    rows: new LogRows({ ...lookup(snapshot), effort: buffer.effort }, name, log),
+    rows: new LogRows({ ...snapshot, effort: buffer.effort }, name, log),
     isTooCostly: () => snapshot.isTooCostly?.() === true,
     close: () => {
       snapshot.close();
-    },
-  };
-}
-
-/** The rows of a snapshot one by one as well. */
-function lookup(snapshot: RowSnapshot): Omit<Readable, 'effort'> {
-  return {
-    range: (from, below) => snapshot.range(from, below),
-    pass: (from, below, most) => snapshot.pass(from, below, most),
-    get: (key) => {
-      for (const { value } of snapshot.range(key, after(key))) return value;
-      return undefined;
     },
   };
 }

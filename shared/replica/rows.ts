@@ -54,7 +54,7 @@ export function isShort({ left, forDeletion, margin }: SpaceLeft, margins = 1): 
 
 /**
  * Sorted rows. They are never written empty, so an empty value stands for a row that was damaged. A read of a state machine's rows throws
- * `Damage` instead of missing one whose key was.
+ * `Damage` instead of missing one whose key was. What is read may share its memory with other rows: copy what stays.
  */
 export interface Rows {
   get(key: Uint8Array): Uint8Array | undefined;
@@ -98,6 +98,7 @@ export interface Rows {
 }
 
 export interface RowSnapshot {
+  get(key: Uint8Array): Uint8Array | undefined;
   /** Rows with from ≤ key < below, ascending. */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
   pass(from: Uint8Array, below: Uint8Array, most: number): Passed;

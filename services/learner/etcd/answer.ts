@@ -1,19 +1,20 @@
 /**
- * Answers with lists of keys and values. Each list is measured first, by the rows of its keys. Short lists are read
- * into their messages. Long ones are left out, and are read and encoded piece by piece while the client takes them: a
- * message is the sum of its fields.
+ * Encodes answers with lists of keys and values. Each list is measured first, by the rows of its keys. A short answer
+ * is then written at once, a long one piece by piece while the client takes it: a message is the sum of its fields.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
+import type { Counts } from '../../../shared/kv/counts.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
+import { Listed } from '../../../shared/kv/listed.ts';
+import type { Form } from '../../../shared/kv/listed.ts';
 import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
-import { placesOf } from '../../../shared/kv/long-keys.ts';
 import { marksOf } from '../../../shared/kv/marks.ts';
-import { isPlainGet, isSorted, revisionHeader, select, withoutValue } from '../../../shared/kv/range.ts';
-import { eventAt, Pace, stateOf, withValue } from '../../../shared/kv/reading.ts';
+import { isPlainGet, isSorted, revisionHeader, select } from '../../../shared/kv/range.ts';
+import { eventAt, Pace, stateOf } from '../../../shared/kv/reading.ts';
 import type { AnswerRows, Found, Readable } from '../../../shared/kv/reading.ts';
 import type { Mark } from '../../../shared/kv/rows.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
-import { ByteWriter, varintSize } from '../../../shared/machine/bytes.ts';
+import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import { encoded } from '../../../shared/wire/encoded.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
@@ -25,26 +26,29 @@ import {
 import type { DeleteRangeRequest, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { LongAnswer } from './reads.ts';
 
-/** Of all lists that are read into one answer, and of one piece of a longer answer. */
+/** Of a short answer, and of one piece of a longer one. */
 export const PIECE_BYTES = 256 * 1024;
+/** So many keys take a few milliseconds to read. */
+const PIECE_KEYS = 2_000;
 /** gRPC's clients take no longer message. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1;
-/** So many keys of an answer are kept from measuring. Further ones are looked for again. */
-const KEPT_KEYS = 10_000;
-/** The tags of the fields that hold other answers, in `TxnResponse` and `ResponseOp`. */
-const TAG = { responses: 0x1a, range: 0x0a, deleteRange: 0x1a, txn: 0x22 };
+/** The memory for what an answer keeps from measuring. The keys of a longer list are looked for again. */
+const KEPT_BYTES = 4 * 1024 * 1024;
+/** The tags of fields that hold other messages: in `TxnResponse`, `ResponseOp`, `RangeStreamResponse`, and lists. */
+const TAG = { responses: 0x1a, range: 0x0a, deleteRange: 0x1a, txn: 0x22, kvs: 0x12, prevKvs: 0x1a };
 
 /** Calls `take` for each key of a list, in order. */
 type Walk<Summary = unknown> = (take: (found: Found) => void) => Steps<Summary>;
 
-interface LongList {
+interface List {
   /** Encoded. */
   readonly length: number;
-  readonly batches: Iterable<KeyValue[] | undefined>;
+  /** Undefined where it is time for a pause. */
+  readonly pieces: Iterable<Listed | undefined>;
 }
 
-/** Of an encoded message: bytes, or a list with the way to encode some of it. */
-type Part = Uint8Array | (LongList & { readonly encode: (kvs: KeyValue[]) => Uint8Array });
+/** Of an encoded message. */
+type Part = Uint8Array | List;
 
 export interface Deletion {
   readonly request: DeleteRangeRequest;
@@ -53,21 +57,24 @@ export interface Deletion {
 
 export class Answer {
   readonly #rows: AnswerRows;
+  readonly #counts: Counts | undefined;
   /** By the empty arrays that stand for them in the messages. */
-  readonly #long = new Map<readonly KeyValue[], LongList>();
-  #bytesLeft = PIECE_BYTES;
-  #keysLeft = KEPT_KEYS;
+  readonly #lists = new Map<readonly KeyValue[], List>();
+  #keptBytes = 0;
+  #keys = 0;
 
-  constructor(rows: AnswerRows) {
+  constructor(rows: AnswerRows, counts?: Counts) {
     this.#rows = rows;
+    this.#counts = counts;
   }
 
   *range(now: Readable, request: RangeRequest): Steps<RangeResponse> {
     const rows = this.#rows;
     const walk: Walk<Omit<RangeResponse, 'kvs'>> = (take) =>
-      isPlainGet(request) ? selectOne(rows, now, request.key, take) : select(rows, now, request, take);
-    const { summary, kvs } = yield* this.#list(walk, request.keysOnly, isSorted(request));
-    return { header: summary.header, kvs, more: summary.more, count: summary.count };
+      isPlainGet(request) ? selectOne(rows, now, request.key, take) : select(rows, now, request, take, this.#counts);
+    const kvs: KeyValue[] = [];
+    const { header, more, count } = yield* this.#list(kvs, walk, formOf(request), isSorted(request));
+    return { header, kvs, more, count };
   }
 
   /**
@@ -79,59 +86,48 @@ export class Answer {
     if (marks.length !== deletions.length) throw compacted();
     for (const [at, { request, response }] of deletions.entries()) {
       if (!request.prevKv) continue;
-      const { kvs } = yield* this.#list((take) => selectDeleted(this.#rows, marks[at] as Mark, take), false, false);
-      Object.assign(response, { prevKvs: kvs });
+      const walk: Walk = (take) => selectDeleted(this.#rows, marks[at] as Mark, take);
+      yield* this.#list(response.prevKvs, walk, { tag: TAG.prevKvs, keysOnly: false }, false);
     }
   }
 
-  ofRange(response: RangeResponse): RangeResponse | LongAnswer {
-    return this.#long.size === 0 ? response : longAnswer(this.#rangeParts(response));
+  ofRange(response: RangeResponse): Buffer | LongAnswer {
+    return this.#finish(this.#withList(encoded(RangeResponse, response), response.kvs));
   }
 
-  ofDeletion(response: DeleteRangeResponse): DeleteRangeResponse | LongAnswer {
-    return this.#long.size === 0 ? response : longAnswer(this.#deletionParts(response));
+  ofDeletion(response: DeleteRangeResponse): Buffer | LongAnswer {
+    return this.#finish(this.#withList(encoded(DeleteRangeResponse, response), response.prevKvs));
   }
 
-  ofTxn(response: TxnResponse): TxnResponse | LongAnswer {
-    return this.#long.size === 0 ? response : longAnswer(this.#txnParts(response));
+  ofTxn(response: TxnResponse): Buffer | LongAnswer {
+    return this.#finish(this.#txnParts(response));
   }
 
-  /** `isInMemory`: the walk holds all its keys anyway. */
-  *#list<Summary>(
-    walk: Walk<Summary>,
-    keysOnly: boolean,
-    isInMemory: boolean,
-  ): Steps<{ readonly summary: Summary; readonly kvs: KeyValue[] }> {
-    const rows = this.#rows;
-    const kept: Found[] = [];
-    let [count, length] = [0, 0];
+  /** Measures the list for which `kvs` stands. `isInMemory`: the walk holds all its keys anyway. */
+  *#list<Summary>(kvs: readonly KeyValue[], walk: Walk<Summary>, form: Form, isInMemory: boolean): Steps<Summary> {
+    let last = new Listed(form);
+    const kept = [last];
+    let length = 0;
+    let hasAll = true;
     const summary = yield* walk((found) => {
-      count++;
-      length += encodedLength(found);
-      if (isInMemory || (this.#keysLeft -= placesOf(found.key)) >= 0) kept.push(found);
+      if (isFull(last)) {
+        this.#keptBytes += last.memoryBytes;
+        hasAll = isInMemory || this.#keptBytes <= KEPT_BYTES;
+        last = new Listed(form);
+        if (hasAll) kept.push(last);
+      }
+      length += last.add(found);
+      this.#keys++;
     });
-    const hasAll = kept.length === count;
-    if (hasAll && length <= this.#bytesLeft) {
-      this.#bytesLeft -= length;
-      return { summary, kvs: kept.map((found) => (keysOnly ? withoutValue(found) : withValue(rows, found))) };
-    }
-    const kvs: KeyValue[] = [];
-    this.#long.set(kvs, { length, batches: batchesOf(rows, hasAll ? walkOf(kept) : walk, keysOnly) });
-    return { summary, kvs };
+    this.#keptBytes += last.memoryBytes;
+    hasAll = isInMemory || this.#keptBytes <= KEPT_BYTES;
+    this.#lists.set(kvs, { length, pieces: hasAll ? kept : piecesOfList(walk, form) });
+    return summary;
   }
 
-  #rangeParts(response: RangeResponse): Part[] {
-    const encode = (kvs: KeyValue[]): Uint8Array =>
-      encoded(RangeResponse, { header: undefined, kvs, more: false, count: 0n });
-    const list = this.#long.get(response.kvs);
-    return [encoded(RangeResponse, response), ...(list === undefined ? [] : [{ ...list, encode }])];
-  }
-
-  #deletionParts(response: DeleteRangeResponse): Part[] {
-    const encode = (prevKvs: KeyValue[]): Uint8Array =>
-      encoded(DeleteRangeResponse, { header: undefined, deleted: 0n, prevKvs });
-    const list = this.#long.get(response.prevKvs);
-    return [encoded(DeleteRangeResponse, response), ...(list === undefined ? [] : [{ ...list, encode }])];
+  #withList(message: Uint8Array, kvs: readonly KeyValue[]): Part[] {
+    const list = this.#lists.get(kvs);
+    return list === undefined || list.length === 0 ? [message] : [message, list];
   }
 
   #txnParts(txn: TxnResponse): Part[] {
@@ -142,43 +138,80 @@ export class Answer {
   #opParts({ response }: ResponseOp): Part[] {
     switch (response?.$case) {
       case 'responseRange':
-        return asField(TAG.range, this.#rangeParts(response.value));
+        return asField(TAG.range, this.#withList(encoded(RangeResponse, response.value), response.value.kvs));
       case 'responseDeleteRange':
-        return asField(TAG.deleteRange, this.#deletionParts(response.value));
+        return asField(
+          TAG.deleteRange,
+          this.#withList(encoded(DeleteRangeResponse, response.value), response.value.prevKvs),
+        );
       case 'responseTxn':
         return asField(TAG.txn, this.#txnParts(response.value));
       default:
         return [encoded(ResponseOp, { response })];
     }
   }
+
+  #finish(parts: readonly Part[]): Buffer | LongAnswer {
+    const length = lengthOf(parts);
+    if (length > MESSAGE_BYTES_MAX) throw new Refusal('request is too large');
+    const pieces = piecesOf(this.#rows, parts);
+    if (length > PIECE_BYTES || this.#keys > PIECE_KEYS) return new LongAnswer(length, pieces);
+    const whole = Buffer.allocUnsafe(length);
+    let at = 0;
+    for (const piece of pieces) {
+      if (piece !== undefined) whole.set(piece, at);
+      at += piece?.length ?? 0;
+    }
+    return whole;
+  }
 }
 
-/** The keys of a walk with their values, about `PIECE_BYTES` at a time, and undefined where it is time for a pause. */
-export function* batchesOf<Summary>(
+/** The answer of a range as `RangeStreamResponse`s, and undefined where it is time for a pause. Returns the last one. */
+export function* streamed(
   rows: AnswerRows,
-  walk: Walk<Summary>,
-  keysOnly: boolean,
-): Generator<KeyValue[] | undefined, Summary> {
-  const found: Found[] = [];
-  const steps = walk((each) => found.push(each));
-  let batch: KeyValue[] = [];
-  let bytes = 0;
+  now: Readable,
+  request: RangeRequest,
+  header: RangeResponse['header'],
+): Generator<Buffer | undefined, Buffer> {
+  const pieces = piecesOfList((take) => select(rows, now, request, take), formOf(request));
+  // One piece is held back: only the next step tells whether it is the last.
+  let held: Uint8Array[] = [];
+  let step = pieces.next();
+  for (; step.done !== true; step = pieces.next()) {
+    yield step.value === undefined || held.length === 0 ? undefined : Buffer.concat(asField(TAG.range, held));
+    if (step.value !== undefined) held = [step.value.encode(rows)];
+  }
+  return Buffer.concat(asField(TAG.range, [encoded(RangeResponse, { ...step.value, header, kvs: [] }), ...held]));
+}
+
+function formOf({ keysOnly }: RangeRequest): Form {
+  return { tag: TAG.kvs, keysOnly };
+}
+
+/** The keys of a walk in pieces, and undefined where it is time for a pause. */
+function* piecesOfList<Summary>(walk: Walk<Summary>, form: Form): Generator<Listed | undefined, Summary> {
+  const full: Listed[] = [];
+  let last = new Listed(form);
+  const steps = walk((found) => {
+    if (isFull(last)) {
+      full.push(last);
+      last = new Listed(form);
+    }
+    last.add(found);
+  });
   for (;;) {
     const step = steps.next();
-    for (const each of found.splice(0)) {
-      if (bytes >= PIECE_BYTES) {
-        yield batch;
-        [batch, bytes] = [[], 0];
-      }
-      batch.push(keysOnly ? withoutValue(each) : withValue(rows, each));
-      bytes += encodedLength(each);
-    }
+    yield* full.splice(0);
     if (step.done !== true) yield;
     else {
-      if (batch.length > 0) yield batch;
+      if (last.count > 0) yield last;
       return step.value;
     }
   }
+}
+
+function isFull({ length, count }: Listed): boolean {
+  return length >= PIECE_BYTES || count >= PIECE_KEYS;
 }
 
 /** As `select`, for a fraction of the work. */
@@ -201,55 +234,25 @@ function* selectDeleted(rows: AnswerRows, mark: Mark, take: (found: Found) => vo
     if (event !== undefined) {
       const previous = eventAt(rows, event.before);
       if (previous === undefined) throw compacted();
-      // Without its value, which would stay in memory.
-      const { revision, sub, create, version, lease, size } = previous;
-      take({ key: event.key, state: { revision, sub, create, version, lease, size } });
+      take({ key: event.key, state: previous });
       if (!pace.isPauseAfter(previous)) continue;
     }
     yield;
   }
 }
 
-function walkOf(keys: readonly Found[]): Walk {
-  return function* (take) {
-    for (const found of keys) take(found);
-    yield;
-  };
-}
-
-/**
- * Of a `KeyValue` as an item of a list. Fields that are empty or 0 are left out, and each of the others has a tag of
- * one byte.
- */
-function encodedLength({ key, state: { create, revision, version, size, lease } }: Found): number {
-  const ofLease = lease === 0n ? 0 : 1 + Math.ceil(BigInt.asUintN(64, lease).toString(2).length / 7);
-  const numbers = ofNumber(create) + ofNumber(revision) + ofNumber(version) + ofLease;
-  const length = ofNumber(key.length) + key.length + ofNumber(size) + size + numbers;
-  return ofNumber(length) + length;
-}
-
-function ofNumber(value: number): number {
-  return value === 0 ? 0 : 1 + varintSize(value);
-}
-
 function lengthOf(parts: readonly Part[]): number {
   return parts.reduce((sum, { length }) => sum + length, 0);
 }
 
-function asField(tag: number, message: Part[]): Part[] {
+function asField<P extends Part>(tag: number, message: P[]): (P | Uint8Array)[] {
   return [new ByteWriter().varint(tag).varint(lengthOf(message)).done(), ...message];
 }
 
-function longAnswer(parts: readonly Part[]): LongAnswer {
-  const length = lengthOf(parts);
-  if (length > MESSAGE_BYTES_MAX) throw new Refusal('request is too large');
-  return new LongAnswer(length, piecesOf(parts));
-}
-
-function* piecesOf(parts: readonly Part[]): Generator<Uint8Array | undefined, void> {
+function* piecesOf(rows: AnswerRows, parts: readonly Part[]): Generator<Uint8Array | undefined, void> {
   for (const part of parts)
-    if (!('encode' in part)) yield part;
-    else for (const kvs of part.batches) yield kvs && part.encode(kvs);
+    if (!('pieces' in part)) yield part;
+    else for (const listed of part.pieces) yield listed?.encode(rows);
 }
 
 function compacted(): SynodError {

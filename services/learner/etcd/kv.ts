@@ -2,25 +2,23 @@
 import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/kv/checks.ts';
 import { isSwept } from '../../../shared/kv/compaction.ts';
 import { readHead } from '../../../shared/kv/head.ts';
-import { hasFilters, isSorted, select } from '../../../shared/kv/range.ts';
+import { hasFilters, isSorted } from '../../../shared/kv/range.ts';
 import { isReadOnly, readOnlyTxn } from '../../../shared/kv/txn.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Pieces, sendPaced } from '../../../shared/wire/calls.ts';
 import type { Call, Stream } from '../../../shared/wire/calls.ts';
-import { withSharedWriter } from '../../../shared/wire/encoded.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { orEncoded, withSharedWriter } from '../../../shared/wire/encoded.ts';
 import {
   KVService,
   PutResponse,
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
-  RangeResponse,
   TxnResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest, RangeStreamResponse, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { Answer, batchesOf } from './answer.ts';
+import { Answer, streamed } from './answer.ts';
 import type { Deletion } from './answer.ts';
 import { afterChange, unsupported } from './errors.ts';
 import type { LongAnswer } from './reads.ts';
@@ -32,9 +30,11 @@ const OPS_MAX = 128;
 
 const DEFINITION = {
   ...KVService,
-  range: withSharedWriter(KVService.range, RangeResponse),
+  range: orEncoded(KVService.range),
+  rangeStream: orEncoded(KVService.rangeStream),
+  deleteRange: orEncoded(KVService.deleteRange),
   put: withSharedWriter(KVService.put, PutResponse),
-  txn: withSharedWriter(KVService.txn, TxnResponse),
+  txn: orEncoded(withSharedWriter(KVService.txn, TxnResponse)),
 };
 
 export function kvService(store: ServedStore): ServedService {
@@ -43,7 +43,7 @@ export function kvService(store: ServedStore): ServedService {
       checkRange(request);
       return store.read(call, consistencyOf(request), function* (rows, head, access) {
         access.read(request.key, request.rangeEnd);
-        const answer = new Answer(rows);
+        const answer = new Answer(rows, store.node.reads.counts);
         const response = yield* answer.range(head, request);
         return answer.ofRange({ ...response, header: store.header(BigInt(head.revision)) });
       });
@@ -80,7 +80,7 @@ export function kvService(store: ServedStore): ServedService {
   });
 }
 
-function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<TxnResponse | Pieces> {
+function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<Buffer | Pieces> {
   const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
   // As in etcd, one with an inner transaction is linearizable.
   const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
@@ -88,18 +88,14 @@ function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<T
     yield* access.txn(request);
     // Inner transactions may name no key, and still make a long answer.
     if (ops.some((op) => op?.$case === 'requestTxn')) access.identify();
-    const answer = new Answer(rows);
+    const answer = new Answer(rows, store.node.reads.counts);
     const response = yield* readOnlyTxn(rows, head, request, (range) => answer.range(head, range));
     return answer.ofTxn({ ...response, header: store.header(BigInt(head.revision)) });
   });
 }
 
 /** The answer of a Range in parts, all of one revision. The last one has the header and the count. */
-async function streamRange(
-  store: ServedStore,
-  asked: RangeRequest,
-  stream: Stream<RangeStreamResponse>,
-): Promise<void> {
+async function streamRange(store: ServedStore, asked: RangeRequest, stream: Stream<Buffer>): Promise<void> {
   checkRange(asked);
   // A target without an order sorts nothing.
   const request = { ...asked, sortTarget: asked.sortOrder === Order.NONE ? Target.KEY : asked.sortTarget };
@@ -111,16 +107,10 @@ async function streamRange(
     const { rows } = snapshot;
     const head = readHead(rows);
     store.accessOf(rows, stream).read(request.key, request.rangeEnd);
-    const batches = batchesOf(rows, (take) => select(rows, head, request, take), request.keysOnly);
-    // One batch is held back: only the next step tells whether it is the last.
-    let kvs: KeyValue[] = [];
-    let step = await snapshot.next(batches);
-    for (; step.done !== true; step = await snapshot.next(batches)) {
-      const rangeResponse = { header: undefined, kvs, more: false, count: 0n };
-      if (kvs.length > 0 && !(await sendPaced(stream, { rangeResponse }))) return;
-      kvs = step.value;
-    }
-    stream.send({ rangeResponse: { ...step.value, kvs, header: store.header(BigInt(head.revision)) } });
+    const answers = streamed(rows, head, request, store.header(BigInt(head.revision)));
+    let step = await snapshot.next(answers);
+    for (; step.done !== true; step = await snapshot.next(answers)) if (!(await sendPaced(stream, step.value))) return;
+    stream.send(step.value);
     stream.end();
   } catch (error) {
     throw snapshot.fail(error);
@@ -137,13 +127,13 @@ function lacksValues({ request, response }: Deletion): boolean {
  * Reads the values that large deletions left out. The caller's token may have ended since, and that must not look like
  * a refusal.
  */
-function withPrevious<T>(
+function withPrevious(
   store: ServedStore,
   call: Call,
   revision: bigint,
   deletions: readonly Deletion[],
-  finish: (answer: Answer) => T | LongAnswer,
-): Promise<T | Pieces> {
+  finish: (answer: Answer) => Buffer | LongAnswer,
+): Promise<Buffer | Pieces> {
   const sendable = store.node.reads.run(call, function* (rows) {
     const answer = new Answer(rows);
     yield* answer.addPrevious(Number(revision), deletions);

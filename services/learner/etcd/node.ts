@@ -248,6 +248,7 @@ export class StoreNode {
     if (learner.stopped.of(this.log) !== undefined) {
       this.#housekeeper.see(undefined);
       this.watches.stop();
+      this.reads.counts.clear();
       return;
     }
     try {

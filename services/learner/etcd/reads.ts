@@ -11,6 +11,7 @@ import { everyMs } from '../../../shared/base/every.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
 import { liveRows } from '../../../shared/kv/banks.ts';
+import { Counts } from '../../../shared/kv/counts.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import type { Head } from '../../../shared/kv/head.ts';
@@ -71,6 +72,7 @@ export class LongAnswer {
 export type Sendable<T> = T extends LongAnswer ? Pieces : T;
 
 export class Reads {
+  readonly counts = new Counts();
   readonly #source: Source;
   readonly #ports: ReadPorts;
   readonly #open = new Set<Snapshot>();

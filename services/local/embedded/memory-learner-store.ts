@@ -146,6 +146,7 @@ export class MemoryDisk {
     // Values are replaced, never changed, so those of now are enough.
     const [sorted, rows] = [this.#sorted.slice(), new Map(this.#rows)];
     return {
+      get: (key) => rows.get(textOfBytes(key))?.slice(),
       range: (from, below) => rangeOf(sorted, rows, textOfBytes(from), textOfBytes(below)),
       pass: (from, below, most) => passOver(sorted, textOfBytes(from), textOfBytes(below), most),
       close: () => undefined,

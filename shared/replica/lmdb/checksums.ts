@@ -1,10 +1,14 @@
 /** The checksums of rows in LMDB. They are part of the format on disk. */
 import { crc32 } from 'node:zlib';
-import { briefCopy, INLINE_BYTES_MAX, partOf, uint32At } from '../../base/bytes.ts';
+import { briefPart, uint32At } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { keys, KINDS } from '../rows.ts';
 
 const SUM_BYTES = 4;
+/** The sum of so many bytes takes as long here as a call to zlib does. */
+const SHORT_BYTES_MAX = 192;
+/** What a byte adds to a CRC-32 if 0, 1, 2 or 3 others follow it. */
+const STEPS = stepsOfCrc();
 
 /**
  * Whether the rows of a file have checksums. Those of format 1 have none until a learner starts on it. `identity`: that row as it is on
@@ -20,24 +24,44 @@ export function hasChecksums(identity: Uint8Array | undefined, others: () => rea
 export function sealed(key: Uint8Array, value: Uint8Array): Uint8Array {
   const out = Buffer.allocUnsafe(value.length + SUM_BYTES);
   out.set(value);
-  out.writeUInt32BE(crc32(value, seedOf(key)), value.length);
+  out.writeUInt32BE(sumOf(value, value.length, seedOf(key)), value.length);
   return out;
 }
 
-/** The value before its checksum; undefined if that does not fit. */
+/** A copy of the value before its checksum; undefined if that does not fit. */
 export function unsealed(key: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
   const end = bytes.length - SUM_BYTES;
   if (end < 0) return undefined;
-  const value = partOf(bytes, 0, end);
-  // zlib would give a short value a buffer of its own.
-  const sum = crc32(bytes.length > INLINE_BYTES_MAX ? value : briefCopy(value), seedOf(key));
-  return uint32At(bytes, end) === sum ? value : undefined;
+  return uint32At(bytes, end) === sumOf(bytes, end, seedOf(key)) ? briefPart(bytes, 0, end) : undefined;
+}
+
+/** zlib's CRC-32 of the bytes below `end`. */
+function sumOf(bytes: Uint8Array, end: number, seed: number): number {
+  if (end > SHORT_BYTES_MAX) return crc32(bytes.subarray(0, end), seed);
+  let sum = ~seed;
+  let at = 0;
+  for (; at + 4 <= end; at += 4)
+    sum =
+      (STEPS[768 + ((sum ^ (bytes[at] as number)) & 255)] as number) ^
+      (STEPS[512 + (((sum >>> 8) ^ (bytes[at + 1] as number)) & 255)] as number) ^
+      (STEPS[256 + (((sum >>> 16) ^ (bytes[at + 2] as number)) & 255)] as number) ^
+      (STEPS[(sum >>> 24) ^ (bytes[at + 3] as number)] as number);
+  for (; at < end; at++) sum = (STEPS[(sum ^ (bytes[at] as number)) & 255] as number) ^ (sum >>> 8);
+  return ~sum >>> 0;
+}
+
+function stepsOfCrc(): Int32Array {
+  return Int32Array.from({ length: 1_024 }, (_, at) => {
+    let step = at & 255;
+    for (let bits = 8 + 8 * (at >> 8); bits > 0; bits--) step = (step >>> 1) ^ (step & 1 ? 0xedb88320 : 0);
+    return step;
+  });
 }
 
 /** FNV-1a of the key. The identity has no seed, so that every version can read which format the file has. */
 function seedOf(key: Uint8Array): number {
   if (key[0] === KINDS.identity) return 0;
   let hash = 0x811c9dc5;
-  for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ (key[at] as number), 0x01000193);
   return hash >>> 0;
 }

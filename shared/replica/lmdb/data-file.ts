@@ -1,6 +1,7 @@
 /** One open file of LMDB. When a smaller one has taken its place (`shrinking.ts`), it stays open for those who still read it. */
 import { open } from 'lmdb';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
+import { briefPart } from '../../base/bytes.ts';
 import type { Change } from '../rows.ts';
 
 /**
@@ -9,8 +10,16 @@ import type { Change } from '../rows.ts';
  */
 export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
 
+/** What lmdb-js makes of its options `keyEncoder` and `encoder`. */
+const LENDING = { readKey: briefPart, decoder: { decode: (bytes: Uint8Array) => bytes }, decoderCopies: true };
+
 export class DataFile {
   readonly db: RootDatabase<Uint8Array, Uint8Array>;
+  /**
+   * The same file for readers who copy a value themselves: it lies in a buffer of lmdb-js until the next read. The
+   * copies that lmdb-js makes take longer than the search.
+   */
+  readonly lending: RootDatabase<Uint8Array, Uint8Array>;
   #readers = 0;
   #onUnread: (() => void) | undefined;
 
@@ -25,6 +34,7 @@ export class DataFile {
       encoding: 'binary',
       keyEncoding: 'binary',
     });
+    this.lending = Object.assign(Object.create(this.db) as DataFile['db'], LENDING);
   }
 
   /** Writes one transaction, after those of earlier calls. `stored`: what goes to disk for a value. */

@@ -9,6 +9,7 @@
  */
 import { constants } from 'node:os';
 import type { RangeOptions, RootDatabase, Transaction } from 'lmdb';
+import { after, briefPart } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../base/disk.ts';
 import { diskErrorText, fullText, spaceIn, spaceText } from '../../process/disk-error.ts';
@@ -120,11 +121,16 @@ export class LmdbRows implements Rows {
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
-    this.hasChecksums = options.isRaw !== true && hasChecksums(this.#stored(keys.identity()), () => this.#sample());
+    this.hasChecksums = options.isRaw !== true && hasChecksums(this.#identity(), () => this.#sample());
   }
 
   get #db(): RootDatabase<Uint8Array, Uint8Array> {
     return this.#live.db;
+  }
+
+  /** That row with its checksum. */
+  #identity(): Uint8Array | undefined {
+    return this.#reading(() => this.#db.get(keys.identity()));
   }
 
   /** The first few rows, with their checksums. */
@@ -135,8 +141,8 @@ export class LmdbRows implements Rows {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const value = this.#stored(key);
-    if (value !== undefined) return this.#checked(key, value);
+    const value = this.#found(key);
+    if (value !== undefined) return value;
     this.#requireOrder(() => this.#isAbsent(key));
     return undefined;
   }
@@ -144,7 +150,7 @@ export class LmdbRows implements Rows {
   #isAbsent(key: Uint8Array): boolean {
     const log = machineOfKey(key);
     if (this.#gap !== undefined && this.#gap.log === log && isInGap(key, this.#gap)) return true;
-    const gap = gapAt(this.#db, this.#withEdges({ start: key }));
+    const gap = gapAt(this.#live.lending, this.#withEdges({ start: key }));
     this.#gap = gap === undefined ? undefined : { ...gap, log };
     return this.#gap !== undefined;
   }
@@ -155,10 +161,7 @@ export class LmdbRows implements Rows {
     if (log === undefined || !this.hasChecksums || this.#options.isReadOnly === true) return range;
     const within = range.transaction === undefined ? {} : { transaction: range.transaction };
     const rows: SeenRows = {
-      get: (key) => {
-        const value = key.length === 0 || key.length > LMDB_KEY_BYTES_MAX ? undefined : this.#stored(key, within, file);
-        return value === undefined ? undefined : this.#checked(key, value);
-      },
+      get: (key) => (key.length === 0 || key.length > LMDB_KEY_BYTES_MAX ? undefined : this.#found(key, within, file)),
       range: (start, end) => this.#read({ start, end, ...within }, false, file),
     };
     return {
@@ -169,9 +172,10 @@ export class LmdbRows implements Rows {
     };
   }
 
-  #stored(key: Uint8Array, within?: Pick<KeyRange, 'transaction'>, { db } = this.#live): Uint8Array | undefined {
+  #found(key: Uint8Array, within?: Pick<KeyRange, 'transaction'>, { lending } = this.#live): Uint8Array | undefined {
     try {
-      return db.get(key, within);
+      const lent = lending.get(key, within);
+      return lent === undefined ? undefined : this.#checked(key, lent);
     } catch (error) {
       throw this.#readError(error);
     }
@@ -204,8 +208,12 @@ export class LmdbRows implements Rows {
     this.#snapshots.add(mark);
     file.beginRead();
     let isOpen = true;
+    const within = { transaction };
+    const range: RowSnapshot['range'] = (start, end) => this.#read({ start, end, transaction }, true, file);
     return {
-      range: (from, below) => this.#read({ start: from, end: below, transaction }, true, file),
+      // A range that finds nothing checks the keys beside it.
+      get: (key) => this.#found(key, within, file) ?? [...range(key, after(key))][0]?.value,
+      range,
       pass: (from, below, most) => this.#pass({ start: from, end: below, transaction }, most, file),
       // Well before the disk is nearly full, because stores refuse writes from then on.
       isTooCostly: () => (file !== this.#live || this.#file().end > end) && isShort(this.space, 2),
@@ -265,9 +273,9 @@ export class LmdbRows implements Rows {
 
   /** No checksum is read between the edges, so the keys there must be in order with their neighbours. */
   #pass(given: KeyRange, most: number, file = this.#live): Passed {
-    const { db } = file;
+    const db = file.lending;
     const range = this.#withEdges(given, file);
-    // LMDB skips rows without looking at them. Its own counting cannot be used: it ends the transaction of a snapshot.
+    // LMDB skips rows without looking at them.
     const keysAt = (offset: number, limit: number): Uint8Array[] =>
       this.#reading(() => [...db.getKeys({ offset, limit, ...range })]);
     const begin = keysAt(0, 2);
@@ -282,16 +290,15 @@ export class LmdbRows implements Rows {
       const next = near[before];
       if (next !== undefined) return { count: most, next };
     }
-    let count = 0;
-    let last: Uint8Array | undefined;
-    for (last of db.getKeys(range)) count++;
+    const count = first === undefined ? 0 : this.#reading(() => db.getKeysCount({ ...range }));
+    const [last] = count === 0 ? [] : keysAt(count - 1, 1);
     this.#requireOrder(() => endsAt(db, range, last));
     if (last !== undefined) range.onEdge?.(last);
     return { count, next: undefined };
   }
 
   *#read(options: KeyRange & RangeOptions, checksEdges = true, file = this.#live): Generator<Row, void> {
-    const { db } = file;
+    const db = file.lending;
     const rows = (db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
     // The range may be read over several turns, and its end must be checked against the same rows.
     const transaction = options.transaction ?? db.useReadTransaction();
@@ -351,7 +358,7 @@ export class LmdbRows implements Rows {
 
   async flush(): Promise<void> {
     if (this.#options.isReadOnly === true) return;
-    const identity = this.#owesTransaction ? this.#stored(keys.identity()) : undefined;
+    const identity = this.#owesTransaction ? this.#identity() : undefined;
     if (identity !== undefined && hasSpace(this.#options.folder, SMALL_BYTES)) {
       this.#owesTransaction = false;
       await this.#db.put(keys.identity(), identity).catch(async (error: unknown) => {
@@ -530,8 +537,9 @@ export class LmdbRows implements Rows {
     return { ...usage, spare: Math.max(0, spare) };
   }
 
-  #checked(key: Uint8Array, bytes: Uint8Array): Uint8Array {
-    return this.hasChecksums ? (unsealed(key, bytes) ?? DAMAGED) : bytes;
+  /** A copy of the value. */
+  #checked(key: Uint8Array, lent: Uint8Array): Uint8Array {
+    return this.hasChecksums ? (unsealed(key, lent) ?? DAMAGED) : briefPart(lent, 0, lent.length);
   }
 
   async #write(changes: readonly Change[]): Promise<void> {

@@ -20,7 +20,7 @@ import { Refusal } from '../../../shared/kv/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { STORE_VERSION } from '../../../shared/kv/machine.ts';
 import type { BidiHandler, Call } from '../../../shared/wire/calls.ts';
-import { WatchCreateRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, WatchCreateRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
@@ -170,7 +170,8 @@ export class SimStore {
   }
 
   async #ask<T>(method: string, request: unknown, call: Call): Promise<T> {
-    return (this.#handlers[method] as (request: unknown, call: Call) => Promise<T>)(request, call);
+    const answer = await (this.#handlers[method] as (request: unknown, call: Call) => Promise<T>)(request, call);
+    return Buffer.isBuffer(answer) ? (KVService[method as 'range'].responseDeserialize(answer) as T) : answer;
   }
 
   /** A refusal is an answer, too. */

@@ -26,10 +26,10 @@ import {
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
   RangeResponse,
+  RangeStreamResponse,
   TxnRequest,
   TxnResponse,
 } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeStreamResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryCall, MemoryStream } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { Prng } from '../../../support/prng.ts';
@@ -77,6 +77,9 @@ function ask(method: string, request: object, call: Call = new MemoryCall()): Pr
   return (kvService(store).handlers[method] as (request: object, call: Call) => Promise<unknown>)(request, call);
 }
 
+const short = async (request: RangeRequest): Promise<RangeResponse> =>
+  RangeResponse.decode((await ask('range', request)) as Buffer);
+
 /** Checks the size of each piece, and their sum. */
 async function bytesOf(answer: unknown, afterPiece?: () => Promise<unknown>): Promise<Buffer> {
   if (!(answer instanceof Pieces)) throw new Error('the answer is not in pieces');
@@ -103,7 +106,7 @@ const isSame = (bytes: Uint8Array, response: RangeResponse): boolean =>
 describe('a long answer', () => {
   test('has what the whole one would have, whatever is asked', async () => {
     await fill(11_000, 30);
-    for (const ID of [-1n, 1n, 2n ** 62n]) {
+    for (const ID of [-1n, 1n, 2n ** 28n - 1n, 2n ** 28n, 2n ** 62n + 0x1234567n]) {
       await learner.node.submit({ request: { $case: 'leaseGrant', value: { ID, TTL: 60n } } });
       await put(`k${ID}`, { lease: ID });
     }
@@ -119,6 +122,13 @@ describe('a long answer', () => {
     for (const request of variants.map((each) => all(each)))
       expect(isSame(await bytesOf(await ask('range', request)), whole(request))).toBe(true);
     expect([counts.open, learner.node.ports.answers.used]).toEqual([0, 0]);
+  });
+
+  test('with more keys than are kept from measuring looks for them again', async () => {
+    await Promise.all(Array.from({ length: 3_000 }, (_, at) => put(`k${at}`.padEnd(1_500, '.'))));
+    const request = all({ keysOnly: true });
+    expect(isSame(await bytesOf(await ask('range', request)), whole(request))).toBe(true);
+    expect(counts.rows).toBeGreaterThan(6_000);
   });
 
   test('is of one revision, whatever is changed and compacted while it is sent, and is read no faster than it is taken', async () => {
@@ -179,7 +189,7 @@ describe('a long answer', () => {
     clock.advance(2 * DEFAULT_TIMING.callMs);
     expect(counts.open).toBe(SNAPSHOTS_MAX);
     // Short reads need none.
-    expect(await ask('range', all({ limit: 1n }))).toMatchObject({ count: 50n });
+    expect(await short(all({ limit: 1n }))).toMatchObject({ count: 50n });
     const waiting = ask('range', all());
     await until(() => learner.node.ports.snapshots.waiting === 1);
     clock.advance(DEFAULT_TIMING.tickMs);
@@ -190,6 +200,36 @@ describe('a long answer', () => {
   });
 });
 
+test.each([1, 2])('a list of keys that were put in order, by %d in a revision, has only its own', async (puts) => {
+  for (let at = 100; at < 150; at++) {
+    const keys = [`k${at}`, `x${at}`].slice(0, puts);
+    const success = keys.map((key) => ({
+      request: { $case: 'requestPut', value: { key: utf8(key), value: utf8(key) } },
+    }));
+    await learner.node.submit({ request: { $case: 'txn', value: TxnRequest.fromPartial({ success } as never) } });
+  }
+  expect(isSame((await ask('range', all())) as Buffer, whole(all()))).toBe(true);
+});
+
+test('only the first page of a list counts its keys, whatever changes meanwhile', async () => {
+  await fill(100, 0);
+  const kept = jest.spyOn(learner.node.reads.counts, 'of');
+  const revision = BigInt(learner.node.head.revision);
+  let key = utf8('k');
+  for (let left = 100; left > 0; left -= 30) {
+    const page = await short(all({ key, revision, limit: 30n }));
+    expect([page.count, page.more]).toEqual([BigInt(left), left > 30]);
+    key = Uint8Array.of(...page.kvs.at(-1)!.key, 0);
+    await put(`k99-${left}`);
+  }
+  expect(kept.mock.results.map(({ value }) => value)).toEqual([undefined, 70, 40, 10]);
+  // Not for another revision, or another end.
+  const { kvs } = await short(all({ revision, limit: 31n }));
+  expect((await short(all({ key: kvs[30]!.key, limit: 1n }))).count).toBe(74n);
+  const other = all({ key: kvs[30]!.key, rangeEnd: utf8('k5'), revision, limit: 1n });
+  expect((await short(other)).count).toBe(whole(other).count);
+});
+
 test('a range with more keys to sort than fit into memory is refused', async () => {
   await fill(1_100, 0);
   await fill(50, 100_000);
@@ -197,13 +237,13 @@ test('a range with more keys to sort than fit into memory is refused', async () 
     ask('range', all({ sortTarget, sortOrder: Order.ASCEND, limit: 1n }));
 
   await expect(sorted(Target.VALUE)).rejects.toMatchObject({ text: 'request is too large' });
-  expect(await sorted(Target.CREATE)).toMatchObject({ count: 1_100n });
+  expect(RangeResponse.decode((await sorted(Target.CREATE)) as Buffer)).toMatchObject({ count: 1_100n });
   expect(learner.node.ports.answers.used).toBe(0);
 });
 
 test('a streamed range reads each row once, and no faster than its client', async () => {
   await fill(2_000, 2_000);
-  const stream = new MemoryStream<RangeStreamResponse>({ isReading: false });
+  const stream = new MemoryStream<Buffer>({ isReading: false });
   const sent = ask('rangeStream', all(), stream);
   await until(() => stream.unsent.length > 0);
   expect(counts.rows).toBeLessThan(1_000);
@@ -212,7 +252,7 @@ test('a streamed range reads each row once, and no faster than its client', asyn
     await nextTick();
   }
   await sent;
-  const parts = stream.received.map(({ rangeResponse }) => rangeResponse!);
+  const parts = stream.received.map((part) => RangeStreamResponse.decode(part).rangeResponse!);
   expect(isSame(Buffer.concat(parts.map((part) => RangeResponse.encode(part).finish())), whole(all()))).toBe(true);
   expect(counts.rows).toBeLessThan(4_100);
   expect(counts.open).toBe(0);
