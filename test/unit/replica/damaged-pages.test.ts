@@ -57,7 +57,7 @@ const ROWS = new URL('../../../dist/shared/replica/lmdb/rows.js', import.meta.ur
 const READ = `const { LmdbRows } = await import(${JSON.stringify(ROWS)});
   try {
     const all = [...new LmdbRows({ folder: process.argv[1] }).range(Buffer.of(5), Buffer.of(6))];
-    const isWhole = all.length === 1500 && all.every(({ key }, at) => Number(String(key.subarray(1))) === at);
+    const isWhole = all.length === 1500 && all.every(({ key }, at) => Number(Buffer.from(key).toString("latin1", 1)) === at);
     console.log(all.some(({ value }) => value.length === 0) ? 'refused' : isWhole ? 'whole' : 'wrong');
   } catch (error) {
     console.log(error.code === 'DATA_LOSS' ? 'refused' : error.message);
