@@ -29,6 +29,8 @@ export interface Head {
   stepMax: number;
   /** Leases that were granted or renewed by commands that did not move the clock. */
   unmoved: number;
+  /** The deadline of the first `due` row; Infinity without one. Undefined: not known, as up to version 8. */
+  due: number | undefined;
   /** Bytes of all keys and values, old ones too. */
   bytes: number;
   /** Members that raised the alarm that there is no space. */
@@ -49,6 +51,9 @@ export interface Head {
 
 /** The least that an advance may count. Milliseconds. */
 export const STEP_MS = 1_000;
+
+/** Among the flags of the row. */
+const KNOWS_DUE = 16;
 
 /** The start of 2026, in milliseconds since 1970. */
 const REVISIONS_SINCE = 1_767_225_600_000;
@@ -73,11 +78,13 @@ export function readHead(rows: ReadableRows): Head {
       bytes: 0,
       full: 0,
       ...flagsIn(0),
+      due: undefined,
       deletedAt: 0,
       markedAt: 0,
       marks: [],
     };
   const from = new ByteReader(row, 'the head of the store');
+  let flags: number;
   return {
     revision: from.varint(),
     compacted: from.varint() - 1,
@@ -89,7 +96,8 @@ export function readHead(rows: ReadableRows): Head {
     unmoved: from.varint(),
     bytes: from.varint(),
     full: from.varint(),
-    ...flagsIn(from.ended ? 0 : from.varint()),
+    ...flagsIn((flags = from.ended ? 0 : from.varint())),
+    due: (flags & KNOWS_DUE) === 0 ? undefined : from.varint() || Infinity,
     deletedAt: from.ended ? 0 : from.varint(),
     markedAt: from.ended ? 0 : from.varint(),
     marks: unsettledIn(from),
@@ -123,8 +131,10 @@ export function writeHead(rows: WritableRows, head: Head): void {
   to.varint(round).varint(clock).varint(stepMax).varint(unmoved).varint(bytes).varint(full);
   const flags =
     Number(head.hasLongKeys) + 2 * Number(head.isUpper) + 4 * Number(head.hasLeftovers) + 8 * Number(head.hasTrie);
-  if (head.deletedAt + head.markedAt > 0) to.varint(flags).varint(head.deletedAt).varint(head.markedAt);
-  else if (flags > 0) to.varint(flags);
+  const hasDeleted = head.deletedAt + head.markedAt > 0;
+  if (head.due !== undefined) to.varint(flags + KNOWS_DUE).varint(head.due === Infinity ? 0 : head.due);
+  else if (flags > 0 || hasDeleted) to.varint(flags);
+  if (hasDeleted) to.varint(head.deletedAt).varint(head.markedAt);
   for (const mark of head.marks) {
     const row = writeMark(mark);
     to.varint(row.length).raw(row).varint(mark.settled).varint(mark.next.length).raw(mark.next);

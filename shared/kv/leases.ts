@@ -8,7 +8,7 @@
  * lease, so the lease gets that much more. Later ones count no more of that time than the lease still allows for
  * (`Timekeeper`).
  */
-import { after } from '../base/bytes.ts';
+import { after, putNumber } from '../base/bytes.ts';
 import { idKey } from '../base/id-key.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import type { PutRequest } from '../wire/gen-store/etcd/rpc.ts';
@@ -22,6 +22,8 @@ import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from 
 import type { Lease } from './rows.ts';
 import { eachRow, isMarked, stateOf } from './reading.ts';
 import type { AnswerRows, Page, Readable } from './reading.ts';
+import { ID_BYTES, keyAt, keyOf, RENEWALS_VERSION, viewOf } from './renewals.ts';
+import type { DeadlineOf, Renewals } from './renewals.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { count, usageOf } from './usage.ts';
@@ -70,11 +72,21 @@ export class Clock {
     return head.clock + head.stepMax + ms;
   }
 
+  /** Call it when a `due` row has come or gone. */
+  forgetDue(): void {
+    this.#head.due = undefined;
+  }
+
+  /** Whether `end` has anything to do. */
+  get mayEnd(): boolean {
+    return (this.#head.due ?? 0) <= this.#head.clock;
+  }
+
   /**
-   * Ends the leases whose time is over, the oldest first. To be called last, so that a renewal in the same command
-   * comes first.
+   * Ends the leases whose time is over, the oldest first. To be called after all requests, so that a renewal in the same
+   * command comes first.
    */
-  *end(rows: WritableRows, answers: Answers): Steps<void> {
+  *end(rows: WritableRows, answers: Answers, renewals: Renewals): Steps<void> {
     const head = this.#head;
     let left = ENDED_KEYS_MAX;
     for (const { key, id } of dueUpTo(rows, head.clock)) {
@@ -82,15 +94,30 @@ export class Clock {
       rows.delete(key);
       const lease = storedLease(rows, id);
       if (lease === undefined) continue;
-      // If it was renewed, it has a later deadline.
-      if (lease.deadline > head.clock) rows.set(rowKeys.due(lease.deadline, id), PRESENT);
-      else if (answers.version < ATOMIC_VERSION)
+      yield* renewals.open();
+      const deadline = Math.max(lease.deadline, renewals.lastOf(keyOf(id))?.deadline ?? 0);
+      if (deadline > head.clock) {
+        rows.set(rowKeys.due(deadline, id), PRESENT);
+        if (deadline > lease.deadline && isDueExact(rows, lease))
+          rows.set(rowKeys.lease(id), writeLease({ ...lease, deadline }));
+        continue;
+      }
+      renewals.remove(keyOf(id));
+      if (answers.version < ATOMIC_VERSION)
         left -= yield* removeSome(new Writing(rows, head, answers.version), id, left);
       else left -= yield* remove(rows, head, id, yield* extentOf(rows, head, id), answers);
+      if (rows.isTimeToPause?.() === true) yield;
     }
-    if (!this.isMoved) return;
-    const next = nextDue(rows);
-    head.stepMax = next === undefined ? STEP_MS : stepFor(next - head.clock);
+    head.due = nextDue(rows) ?? Infinity;
+  }
+
+  /** To be called last. */
+  finish(version: number): void {
+    const head = this.#head;
+    const { due = Infinity } = head;
+    if (this.isMoved) head.stepMax = due === Infinity ? STEP_MS : stepFor(due - head.clock);
+    // Earlier commands leave the row of the head as they always did (R11).
+    if (version < RENEWALS_VERSION) head.due = undefined;
   }
 }
 
@@ -124,10 +151,28 @@ export function grant(rows: WritableRows, clock: Clock, id: bigint, ttl: bigint)
   const lease = { ttl: Math.max(1, Number(ttl)), deadline: clock.deadlineIn(Number(ttl)) };
   rows.set(rowKeys.lease(id), writeLease(lease));
   rows.set(rowKeys.due(lease.deadline, id), PRESENT);
+  clock.forgetDue();
 }
 
-/** Returns the seconds that it lives again; 0 if there is no such lease. */
-export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
+/** Renews the leases with these packed ids. Returns, packed alike, the seconds that each lives again; 0 for none. */
+export function* renew(rows: WritableRows, clock: Clock, renewals: Renewals, packed: Uint8Array): Steps<Uint8Array> {
+  yield* renewals.open();
+  const seconds = new Uint8Array(packed.length);
+  const ids = viewOf(packed);
+  for (let at = 0; at + ID_BYTES <= packed.length; at += ID_BYTES) {
+    const key = keyAt(ids, at);
+    const last = renewals.lastOf(key);
+    const lease = last ?? (renewals.hasRoom ? leaseOf(rows, ids.getBigInt64(at)) : undefined);
+    if (lease !== undefined) renewals.add(key, lease.ttl, Math.max(lease.deadline, clock.deadlineIn(lease.ttl)));
+    const ttl = lease?.ttl ?? (renewals.hasRoom ? 0 : renewInRow(rows, clock, ids.getBigInt64(at)));
+    putNumber(seconds, at, ttl);
+    if (last === undefined && at % (PAGE * ID_BYTES) === 0 && at > 0) yield;
+  }
+  return seconds;
+}
+
+/** The same for one lease, without the queue of renewals: up to version 8, and while the queue is full. */
+export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): number {
   const lease = leaseOf(rows, id);
   if (lease === undefined) return 0;
   const deadline = Math.max(lease.deadline, clock.deadlineIn(lease.ttl));
@@ -135,6 +180,7 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
   if (isDueExact(rows, lease)) {
     rows.delete(rowKeys.due(lease.deadline, id));
     rows.set(rowKeys.due(deadline, id), PRESENT);
+    clock.forgetDue();
   }
   return lease.ttl;
 }
@@ -142,7 +188,7 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
 /**
  * Ends a lease, and deletes its keys at one revision. Unless they leave a mark, they count as deletions of the command.
  */
-export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers): Steps<void> {
+export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers, renewals: Renewals): Steps<void> {
   const lease = leaseOf(rows, id);
   if (lease === undefined) throw new Refusal('requested lease not found');
   const extent = answers.version >= ATOMIC_VERSION ? yield* extentOf(rows, head, id) : undefined;
@@ -155,6 +201,9 @@ export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Ans
   if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
   if (extent !== undefined) yield* remove(rows, head, id, extent, answers);
   else yield* removeSome(new Writing(rows, head, answers.version), id, ENDED_KEYS_MAX);
+  // Last: until its first change, the request may be put off.
+  yield* renewals.open();
+  renewals.remove(keyOf(id));
 }
 
 /**
@@ -183,19 +232,19 @@ export function* reserveKeys({ rows, head, version }: Writing, puts: readonly Pu
   for (const [id, lease] of counted) rows.set(rowKeys.lease(id), writeLease(lease));
 }
 
-/** Whether its `due` row follows its deadline. Before version 2, none did. */
+/** Whether its `due` row follows the deadline in its own row. Before version 2, none did. */
 function isDueExact(rows: ReadableRows, { ttl }: Lease): boolean {
   return ttl > SHORT_TTL_MAX && usageOf(rows) !== undefined;
 }
 
 /** The ids of all leases; those that end first come first. */
-export function* leasesOf(rows: AnswerRows): Steps<bigint[]> {
+export function* leasesOf(rows: AnswerRows, deadlineOf: DeadlineOf): Steps<bigint[]> {
   const alive: { readonly id: bigint; readonly deadline: number }[] = [];
   yield* eachRow(rows, rowKeys.all(KIND.lease), ({ key, value }) => {
-    const { ttl, deadline } = readLease(value);
-    if (ttl === ENDED_TTL) return;
+    const [id, lease] = [idIn(key), readLease(value)];
+    if (lease.ttl === ENDED_TTL) return;
     rows.hold?.();
-    alive.push({ id: idIn(key), deadline });
+    alive.push({ id, deadline: deadlineOf(id, lease) });
   });
   return alive.sort((a, b) => a.deadline - b.deadline).map(({ id }) => id);
 }

@@ -3,6 +3,7 @@
  * users. A command holds the requests that one learner gathered. Each of them succeeds or fails by itself, and one that
  * fails changes nothing.
  */
+import { numberAt } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../machine/state-machine.ts';
@@ -17,11 +18,12 @@ import { Refusal } from './errors.ts';
 import { readHead, writeHead } from './head.ts';
 import type { Head } from './head.ts';
 import { install } from './install.ts';
-import { Clock, grant, renew, revoke } from './leases.ts';
+import { Clock, grant, renew, renewInRow, revoke } from './leases.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { ATOMIC_VERSION } from './marks.ts';
 import { addMember, nameLeader, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
+import { packIds, Renewals, RENEWALS_VERSION } from './renewals.ts';
 import { Access, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
 import { settle } from './settling.ts';
@@ -54,7 +56,7 @@ import { Writing } from './writing.ts';
  * that a command deletes (`long-keys.ts`). Version 7 sweeps the history that `begin` compacts. Version 8 limits the
  * searches for keys of leases that the rights of a request take (`rights.ts`). Version 9 deletes up to a million keys
  * at one revision (`marks.ts`), no longer counts deleted keys against a request, and takes keys of any length
- * (`trie.ts`).
+ * (`trie.ts`); it renews leases in bulk (`renewals.ts`).
  */
 export const STORE_VERSION = 9;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
@@ -84,7 +86,8 @@ export const store: StateMachine = {
     const { version } = command;
     const work = new Work(rows, version >= 3 ? command.budget : undefined);
     const answers = new Answers(version, work, command.markAbove);
-    const state: State = { version, all, rows: work.rows, head, clock, work, answers, access: undefined };
+    const renewals = new Renewals(rows, all.cache);
+    const state: State = { version, all, rows: work.rows, head, clock, work, answers, renewals, access: undefined };
     const results: Result[] = [];
     let pauseAt = PAUSE_WORK;
     for (const request of command.requests) {
@@ -94,7 +97,9 @@ export const store: StateMachine = {
       pauseAt = work.read + PAUSE_WORK;
       yield;
     }
-    yield* clock.end(rows, answers);
+    if (clock.mayEnd) yield* clock.end(rows, answers, renewals);
+    clock.finish(version);
+    if (renewals.isOpen) yield* renewals.close();
     writeHead(rows, head);
     return Outcome.encode({ results, clock: clock.isMoved ? BigInt(head.clock) : 0n }).finish();
   },
@@ -124,6 +129,7 @@ interface State {
   readonly clock: Clock;
   readonly work: Work;
   readonly answers: Answers;
+  readonly renewals: Renewals;
   /** Those of the last caller: to find them out may take long, and a command may hold thousands of requests. */
   access: Access | undefined;
 }
@@ -165,12 +171,21 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return { $case: 'leaseGrant', value: { header: undefined, ID, TTL, error: '' } };
     }
     case 'leaseRevoke':
-      yield* revoke(rows, head, request.value.ID, state.answers);
+      yield* revoke(rows, head, request.value.ID, state.answers, state.renewals);
+      clock.forgetDue();
       return undefined;
     case 'leaseKeepAlive': {
       const { ID } = request.value;
-      return { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL: BigInt(renew(rows, clock, ID)) } };
+      const ttl =
+        state.version < RENEWALS_VERSION
+          ? renewInRow(rows, clock, ID)
+          : numberAt(yield* renew(rows, clock, state.renewals, packIds([ID])), 0);
+      return { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL: BigInt(ttl) } };
     }
+    case 'renew':
+      // Its work is bounded by its size, and a lease may end if its renewal is put off.
+      state.work.commit();
+      return { $case: 'renew', value: { ttls: yield* renew(rows, clock, state.renewals, request.value) } };
     case 'sweep':
       // It changes the head while it reads.
       state.work.commit();
@@ -180,6 +195,9 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return undefined;
     case 'install':
       state.access = undefined;
+      // Each bank has leases of its own.
+      yield* state.renewals.close();
+      clock.forgetDue();
       return { $case: 'install', value: yield* install(state.all, head, request.value) };
     case 'alarm':
       if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)

@@ -21,6 +21,7 @@
  *   mark      revision, sub → a large deletion (`marks.ts`)
  *   deleted   key           → its newest event, which deleted it; so reads of the present need not pass over it
  *   trie      node, chunk   → a part of one of the other rows, whose key is too long for a disk (`trie.ts`)
+ *   renewals  number        → later deadlines of leases (`renewals.ts`)
  *   install                 → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
@@ -45,6 +46,7 @@ export const KIND = {
   mark: 13,
   deleted: 14,
   trie: 15,
+  renewals: 20,
   install: 64,
   /** The member that `MoveLeader` has named (since version 9). */
   leader: 65,
@@ -100,7 +102,7 @@ export interface Mark extends Place {
 export interface Lease {
   /** Seconds. */
   readonly ttl: number;
-  /** Milliseconds on the clock of the store. */
+  /** Milliseconds on the clock of the store. The queue of renewals may have a later one. */
   readonly deadline: number;
   /** It has no more keys than this. Undefined until they are counted. */
   readonly keysAtMost?: number | undefined;

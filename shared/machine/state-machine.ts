@@ -35,7 +35,14 @@ export interface Passed {
   readonly next: Uint8Array | undefined;
 }
 
+/** What a machine keeps in memory for one log at one learner. It may be lost at any time, so it must follow from the rows. */
+export interface Cache {
+  kept?: unknown;
+}
+
 export interface WritableRows extends ReadableRows {
+  /** Nothing undoes what a command has done to it, even if that command is given up and begun again. */
+  readonly cache?: Cache | undefined;
   /** The key may have up to `KEY_BYTES_MAX` bytes. The value has from 1 to `ROW_VALUE_BYTES_MAX`. */
   set(key: Uint8Array, value: Uint8Array): void;
   delete(key: Uint8Array): void;

@@ -4,6 +4,7 @@ import { decodeText } from '../base/text.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
 import { RowSum } from '../machine/row-sum.ts';
+import type { Cache } from '../machine/state-machine.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { Disks, Remembered } from '../membership/introduction.ts';
 import { Damage } from './damage.ts';
@@ -24,6 +25,8 @@ export interface LogEntry {
   expired: number;
   /** How many there are. Undefined for a log that an older version wrote, until it is loaded. */
   sessions: number | undefined;
+  /** Of its state machine. A copy of the log has another entry, and so begins without one. */
+  cache?: Cache;
   /** The fingerprint of its state machine's rows. */
   sum: RowSum;
   /** A batch is being applied, and waits within a long command. */

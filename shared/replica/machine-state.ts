@@ -5,7 +5,7 @@ import { textOfKey } from '../base/key-text.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
-import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
+import type { Cache, Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes, Effort } from './changes.ts';
 import { ROWS_DIFFER } from './contents.ts';
@@ -103,6 +103,7 @@ export class MachineState {
       yield;
     }
     const draft = new Draft(this.#rows, this.#commandBytesMax);
+    draft.cache = this.#entry.cache ??= {};
     this.#entry.draft = draft;
     // A copy: what the module does to its argument is not done to the log.
     let applied: unknown = draft.lend(() => this.#machine.apply(copyOf(command), draft));
@@ -273,6 +274,7 @@ function boundOf(key: Uint8Array): Uint8Array {
 class Draft implements WritableRows {
   /** Set once the command is complete, if the disk may lack the space for it. */
   toSave: Amount | undefined;
+  cache: Cache | undefined;
   readonly #rows: LogRows;
   #changes = new Changes();
   readonly #effort = new Effort();

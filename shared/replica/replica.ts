@@ -15,7 +15,7 @@ import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { Retention } from '../machine/retention.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
-import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
+import type { Cache, MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import { RowBuffer } from './buffer.ts';
 import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
@@ -368,6 +368,11 @@ export class Replica {
    */
   view<T>(log: string, read: (rows: ReadableRows) => T): T {
     return this.#reading(log, ({ number }) => read(new LogRows(this.#buffer.cached, log, number)));
+  }
+
+  /** What the state machine of a log keeps in memory. Throws as `view`. */
+  cacheOf(log: string): Cache {
+    return this.#reading(log, (entry) => (entry.cache ??= {}));
   }
 
   /** The same rows, whatever is applied later. */

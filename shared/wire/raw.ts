@@ -91,6 +91,8 @@ function tolerant(method: Method): Method {
 }
 
 function decodeRequest(method: Method, bytes: Buffer): unknown {
+  // A part takes at least one byte.
+  if (bytes.length <= FEW_PARTS) return method.requestDeserialize(bytes);
   const { message, parts, characters } = decodeCounting(method.requestDeserialize, bytes, PARTS_MAX.request);
   const held = parts * PART_BYTES + characters * CHARACTER_BYTES;
   if (held > FEW_PARTS * PART_BYTES) decodedBytes.set(message as object, held);

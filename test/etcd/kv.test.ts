@@ -453,7 +453,7 @@ describe('what is held', () => {
         return change(call, { ...request, value: { ...request.value, TTL: 1_000n } });
       }
       // As in an outage: no renewal succeeds for longer than the first lease lives, and the store does not count this time.
-      if (request.$case === 'leaseKeepAlive' && granted.length === 1) throw new SynodError('UNAVAILABLE', 'no quorum');
+      if (request.$case === 'renew' && granted.length === 1) throw new SynodError('UNAVAILABLE', 'no quorum');
       if (request.$case === 'txn') await until(() => granted.length > 1);
       return change(call, request);
     };

@@ -137,7 +137,7 @@ export class StoreLearner {
     });
     onResult(store, (_log, slot, { client, sequence }, result) => {
       if (client === session.client) this.#callers.get(sequence)?.({ slot, result });
-      this.node.applied();
+      this.node.applied(slot);
     });
   }
 

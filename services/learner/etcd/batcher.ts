@@ -1,7 +1,8 @@
 /**
- * Gathers the requests of clients into commands. A few commands are on their way at a time, and what comes meanwhile
- * goes into the next one: so commands grow with the load, without a timer. If the outcome of a command is unknown, so
- * is that of its requests (R12).
+ * Gathers the requests of clients into commands. Each command costs all members a fixed price, so what comes while one
+ * is on its way waits for that, and goes into the next: commands grow with the load, and a lone request never waits.
+ * Only large commands, and those to a slow or distant leader, follow one another without waiting. If the outcome of a
+ * command is unknown, so is that of its requests (R12).
  *
  * Nobody knows beforehand what a request costs, so each command has a budget of work, and puts off the requests that
  * need more (`shared/kv/work.ts`). They have changed nothing, and go into commands for costly requests, one at a time.
@@ -39,6 +40,8 @@ export type Sender = Pick<Call, 'source' | 'isCancelled'>;
 
 const THIS_LEARNER: Sender = { source: '', isCancelled: false };
 const IN_FLIGHT_MAX = 8;
+/** Requests wait for the command before theirs until they weigh so much, or it was sent so long ago. */
+const GATHERED = { weight: LIMITS.batchBytesMax / 4, ms: 20 };
 /** Work that an ordinary command has to spare for all its clients, and that of a command of costly requests. */
 const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
@@ -64,7 +67,12 @@ class Queue {
   /** What a command of this queue has put off. It goes first, so that none is put off for ever. */
   readonly again: Pending[] = [];
   readonly #waiting = new FairQueue<Pending>();
+  #weight = 0;
   inFlight = 0;
+  /** When the last command was sent, and whether that is so long ago that no request should wait for it. */
+  sentAt = 0;
+  isOverdue = false;
+  cancelTimer: (() => void) | undefined;
   /** Takes what the commands of this queue put off. A queue of costly requests takes them back itself. */
   readonly costly: Queue;
 
@@ -77,7 +85,16 @@ class Queue {
   }
 
   get maySend(): boolean {
-    return this.#next !== undefined && this.inFlight < (this.isCostly ? 1 : IN_FLIGHT_MAX);
+    if (this.isEmpty || this.inFlight === 0) return !this.isEmpty;
+    return this.mayOverlap && (this.isOverdue || this.#weight >= GATHERED.weight);
+  }
+
+  get isEmpty(): boolean {
+    return this.again.length + this.#waiting.length === 0;
+  }
+
+  get mayOverlap(): boolean {
+    return !this.isCostly && this.inFlight < IN_FLIGHT_MAX;
   }
 
   get #next(): Pending | undefined {
@@ -86,6 +103,7 @@ class Queue {
 
   push(pending: Pending): void {
     this.#waiting.push(pending.sender.source, pending);
+    this.#weight += pending.weight;
   }
 
   /** As many as fit into one command; the first always does. Most of those whose clients have left are dropped. */
@@ -94,7 +112,7 @@ class Queue {
     let weight = 0;
     for (let each = this.#next; each !== undefined; each = this.#next) {
       if (batch.length > 0 && weight + each.weight > LIMITS.batchBytesMax) break;
-      if (this.again.shift() === undefined) this.#waiting.shift();
+      if (this.again.shift() === undefined) this.#weight -= (this.#waiting.shift() as Pending).weight;
       if (each.sender.isCancelled && !each.isCleanUp) each.reject(cancelled());
       else {
         batch.push(each);
@@ -124,10 +142,10 @@ export class Batcher {
     if (bytes.length > REQUEST_BYTES_MAX && isTooLarge(whole))
       return Promise.reject(new Refusal('request is too large'));
     const weight = Math.max(bytes.length, Math.max(1, opsIn(whole)) * OP_BYTES);
-    const queue = request?.$case === 'leaseKeepAlive' ? this.#renewals : this.#others;
+    const queue = request?.$case === 'leaseKeepAlive' || request?.$case === 'renew' ? this.#renewals : this.#others;
     return new Promise((resolve, reject) => {
       queue.push({ sender, bytes, weight, isCleanUp: isCleanUp(request), resolve, reject });
-      this.#flushSoon();
+      this.#flushWhenDue(queue);
     });
   }
 
@@ -136,6 +154,17 @@ export class Batcher {
     await this.#execute([], undefined, advance);
   }
 
+  #flushWhenDue(queue: Queue): void {
+    if (queue.maySend) return this.#flushSoon();
+    if (queue.cancelTimer !== undefined || queue.isEmpty || !queue.mayOverlap) return;
+    const { clock } = this.#ports;
+    queue.cancelTimer = clock.after(Math.max(0, queue.sentAt + GATHERED.ms - clock.now()), () => {
+      queue.isOverdue = true;
+      this.#flush();
+    });
+  }
+
+  /** After all that has come in this tick, from whatever connection. */
   #flushSoon(): void {
     if (this.#willFlush) return;
     this.#willFlush = true;
@@ -144,16 +173,22 @@ export class Batcher {
 
   readonly #flush = (): void => {
     this.#willFlush = false;
-    for (const queue of this.#queues)
+    for (const queue of this.#queues) {
       while (queue.maySend) {
         const batch = queue.take();
         if (batch.length > 0) void this.#send(queue, batch);
       }
+      this.#flushWhenDue(queue);
+    }
   };
 
   async #send(queue: Queue, batch: readonly Pending[]): Promise<void> {
     const { isCostly, costly } = queue;
     queue.inFlight++;
+    queue.cancelTimer?.();
+    queue.cancelTimer = undefined;
+    queue.isOverdue = false;
+    queue.sentAt = this.#ports.clock.now();
     try {
       const results = await this.#execute(batch, budgetOf(batch, isCostly));
       const putOff: Pending[] = [];
@@ -171,7 +206,8 @@ export class Batcher {
       for (const { reject } of batch) reject(error);
     }
     queue.inFlight--;
-    if (queue.maySend || costly.maySend) this.#flushSoon();
+    this.#flushWhenDue(queue);
+    this.#flushWhenDue(costly);
   }
 
   async #execute(batch: readonly Pending[], budget: Budget | undefined, given?: Advance): Promise<readonly Result[]> {

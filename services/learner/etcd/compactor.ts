@@ -1,7 +1,7 @@
 /** Compacts a store by itself: its earlier revisions can be read for a while, and then give back their space. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
-import { readRights, ROOT } from '../../../shared/kv/rights.ts';
+import { ROOT } from '../../../shared/kv/rights.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import type { StoreNode } from './node.ts';
 
@@ -65,7 +65,7 @@ export class Compactor {
     await this.#node.barrier();
     if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;
-    const authRevision = BigInt(this.#node.view(readRights).revision);
+    const authRevision = BigInt(this.#node.rights.revision);
     await this.#node.submit({ user: ROOT, authRevision, request });
   }
 

@@ -7,7 +7,11 @@ import { liveRows } from '../../../shared/kv/banks.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import type { Head } from '../../../shared/kv/head.ts';
 import { nextDue } from '../../../shared/kv/leases.ts';
+import { deadlines } from '../../../shared/kv/renewals.ts';
+import type { DeadlineOf } from '../../../shared/kv/renewals.ts';
 import { readRights } from '../../../shared/kv/rights.ts';
+import type { Rights } from '../../../shared/kv/rights.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { isShort } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
@@ -68,8 +72,10 @@ export class StoreNode {
   #proposer: number | undefined;
   #disk = { at: -Infinity, state: 'enough' as DiskState };
   #isCurrent = false;
-  /** Changes with the users, roles and permissions. */
-  #rights = '';
+  /** Undefined until somebody asks for them after a command. */
+  #rights: Rights | undefined;
+  /** The slot after the last command whose result was seen; undefined if the state may have come about in another way. */
+  #next: number | undefined;
   readonly #rightsListeners = new Set<() => void>();
   #unlisten: (() => void) | undefined;
 
@@ -114,8 +120,11 @@ export class StoreNode {
   }
 
   start(): void {
-    // Also when the log stops, and after a state transfer.
-    this.#unlisten = this.ports.learner.waiting.listen(this.log, () => this.applied());
+    const { waiting, store } = this.ports.learner;
+    // For when the log stops, and after a state transfer.
+    this.#unlisten = waiting.listen(this.log, () => {
+      if (this.#next === undefined || this.#next !== store.progress(this.log)?.next || this.isStopped) this.applied();
+    });
     this.#housekeeper.start();
     this.applied();
   }
@@ -135,6 +144,16 @@ export class StoreNode {
   /** The same, undefined while nothing has been read here. */
   get known(): Head | undefined {
     return this.#head;
+  }
+
+  /** As they were last applied here. */
+  get rights(): Rights {
+    return (this.#rights ??= this.view(readRights));
+  }
+
+  /** When leases are over, with their renewals. */
+  deadlines(rows: ReadableRows): Steps<DeadlineOf> {
+    return deadlines(rows, this.ports.learner.store.cacheOf(this.log));
   }
 
   /** Everything is applied here that was acknowledged before this start. */
@@ -240,11 +259,14 @@ export class StoreNode {
   }
 
   /**
-   * To be called after every command: a compaction may follow at once, and synced watches must have had everything by
-   * then.
+   * To be called after every command, with its slot: a compaction may follow at once, and synced watches must have had
+   * everything by then.
    */
-  applied(): void {
+  applied(slot?: number): void {
     const { learner, clock, hasVirtualTime } = this.ports;
+    const before = this.#rights;
+    this.#rights = undefined;
+    this.#next = slot === undefined ? undefined : slot + 1;
     if (learner.stopped.of(this.log) !== undefined) {
       this.#housekeeper.see(undefined);
       this.watches.stop();
@@ -252,20 +274,15 @@ export class StoreNode {
       return;
     }
     try {
-      const { head, due, rights } = this.view((rows) => ({
-        head: readHead(rows),
-        due: nextDue(rows),
-        rights: readRights(rows),
-      }));
-      this.#head = head;
-      this.#due = due;
+      const head = (this.#head = learner.store.view(this.log, readHead));
+      const due = (this.#due = head.due === Infinity ? undefined : (head.due ?? this.view(nextDue)));
       // A timekeeper that has seen nothing counts nothing.
       if (hasVirtualTime !== true) this.#time.see(head, clock.now());
       this.#housekeeper.see({ head, due });
       // The revision does not rise when users are switched on.
-      const before = this.#rights;
-      this.#rights = `${rights.isOn} ${rights.revision}`;
-      if (this.#rights !== before) for (const listener of this.#rightsListeners) listener();
+      const now = this.#rightsListeners.size > 0 ? this.rights : before;
+      if (now?.isOn !== before?.isOn || now?.revision !== before?.revision)
+        for (const listener of this.#rightsListeners) listener();
     } catch (error) {
       // What was found damaged just now has stopped the log, and nothing else.
       if (!(error instanceof SynodError)) throw error;

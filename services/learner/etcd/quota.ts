@@ -1,7 +1,6 @@
 /** Raises the alarm NOSPACE, which ends all growth, before a store outgrows its quota or the disk of this learner. */
 import { readHead } from '../../../shared/kv/head.ts';
 import { stateOf } from '../../../shared/kv/reading.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { StoreNode } from './node.ts';
@@ -59,18 +58,19 @@ export class Quota {
  * Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do
  * inner transactions.
  */
-export function growthBy(rows: ReadableRows, request: Request['request'] | RequestOp['request']): number {
+export function growthBy(node: StoreNode, request: Request['request'] | RequestOp['request']): number {
   switch (request?.$case) {
     case 'put':
     case 'requestPut': {
       const { key, value, ignoreValue } = request.value;
       // The new revision has a copy of the value.
-      return key.length + (ignoreValue ? (stateOf(rows, readHead(rows), key)?.size ?? 0) : value.length);
+      const size = ignoreValue ? node.view((rows) => stateOf(rows, readHead(rows), key)?.size) : value.length;
+      return key.length + (size ?? 0);
     }
     case 'txn':
     case 'requestTxn': {
       const { success, failure } = request.value;
-      return Math.max(...[success, failure].map((ops) => ops.reduce((sum, op) => sum + growthBy(rows, op.request), 0)));
+      return Math.max(...[success, failure].map((ops) => ops.reduce((sum, op) => sum + growthBy(node, op.request), 0)));
     }
     case 'leaseGrant':
       return LEASE_BYTES;

@@ -55,7 +55,7 @@ export interface Identity {
   readonly cluster: bigint;
 }
 
-/** Runs one renewal of a lease, at once or later. */
+/** Runs a renewal of leases, at once or later. */
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
 
 export type Change = NonNullable<Request['request']>;
@@ -86,6 +86,7 @@ const CHECKED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
   'txn',
   'leaseGrant',
   'leaseKeepAlive',
+  'renew',
 ]);
 
 /** The kinds of changes of members, users and roles. */
@@ -127,18 +128,19 @@ export class ServedStore {
   /** Changes something as the caller. */
   async change(call: Call, request: Change): Promise<Result> {
     const { node } = this;
-    await this.catchUp(call, 'serializable');
+    if (!this.isCaughtUp(call)) await this.catchUp(call, 'serializable');
     // First, so that only those who may write raise the alarm.
-    if (node.view(readRights).isOn) await this.#precheck(call, request);
-    const growth = node.view((rows) => growthBy(rows, request));
+    if (node.rights.isOn) await this.#precheck(call, request);
+    const growth = growthBy(node, request);
     if (growth > 0 && this.#quota.needsAlarm(growth)) await this.#quota.raiseAlarm(growth);
     if (node.head.full > 0) await this.#precheck(call, request);
     // As during a state transfer from here. An alarm would outlast that, at all learners.
     else if (growth > 0 && node.disk === 'short for now') throw new Refusal('mvcc: database space exceeded');
-    const { user, revision } = node.view((rows) => this.#askerOf(rows, call));
+    const { user, revision } = node.rights.isOn ? node.view((rows) => this.#askerOf(rows, call)) : NOBODY;
     const hasLogin = user !== '' && !CHECKED_LOCALLY.has(request.$case) && tokenOf(call) !== undefined;
     const login = hasLogin ? node.view((rows) => loginOf(rows, user)) : undefined;
-    if (MANAGING.test(request.$case)) this.settings.onManaging?.(request.$case, user, call);
+    if (!CHECKED_LOCALLY.has(request.$case) && MANAGING.test(request.$case))
+      this.settings.onManaging?.(request.$case, user, call);
     const result = await node.submit({ user, authRevision: BigInt(revision), login, request }, call);
     // Requests that came together all found room, and only the alarm stops those that still wait. If it fails, the next
     // one tries again.
@@ -182,6 +184,14 @@ export class ServedStore {
     this.node.requireUnstopped();
   }
 
+  /** Whether a serializable `catchUp` has nothing to wait for. If so, throws what that would. */
+  isCaughtUp(call: Call): boolean {
+    if (!this.node.isCurrent || this.#isBehindToken(call)) return false;
+    this.leader.require(call);
+    this.node.requireUnstopped();
+    return true;
+  }
+
   /** What the caller may do. */
   accessOf(rows: ReadableRows, call: Call): Access {
     return new Access(rows, this.#askerOf(rows, call));
@@ -219,7 +229,7 @@ export class ServedStore {
    */
   #isBehindToken(call: Call): boolean {
     const token = tokenOf(call);
-    return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
+    return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.rights);
   }
 
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */

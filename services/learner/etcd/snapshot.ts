@@ -16,6 +16,7 @@ import { namesOf } from '../../../shared/kv/users.ts';
 import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { sendPaced } from '../../../shared/wire/calls.ts';
+import type { StoreNode } from './node.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
@@ -53,7 +54,7 @@ export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotRe
   const begin = async (): Promise<{ revision: number; bytes: number; sent: Promise<boolean> }> => {
     const { revision, bytes, records } = await store.read(stream, 'linearizable', function* (rows, head) {
       const withHashes = isPrivileged(store, rows, stream);
-      const records = yield* beginning(rows, head, store.node.now, withHashes);
+      const records = yield* beginning(rows, head, store.node, withHashes);
       return { revision: head.revision, bytes: head.bytes, records };
     });
     header = store.header(BigInt(revision));
@@ -78,7 +79,9 @@ export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotRe
 }
 
 /** All but the keys. */
-function* beginning(rows: ReadableRows, { revision }: Head, now: number, withHashes: boolean): Steps<Uint8Array> {
+function* beginning(rows: ReadableRows, { revision }: Head, node: StoreNode, withHashes: boolean): Steps<Uint8Array> {
+  const { now } = node;
+  const deadlineOf = yield* node.deadlines(rows);
   const to = new ByteWriter(4_096).raw(SNAPSHOT_START);
   writeRecord(to, { $case: 'origin', value: { revision: BigInt(revision), auth: readRights(rows).isOn } });
   const [first, end] = rowKeys.all(KIND.lease);
@@ -89,7 +92,7 @@ function* beginning(rows: ReadableRows, { revision }: Head, now: number, withHas
       const lease = leaseOf(rows, idIn(key));
       // It has ended, and the last of its keys are about to go.
       if (lease === undefined) continue;
-      const { ttl: grantedTtl, deadline } = lease;
+      const [grantedTtl, deadline] = [lease.ttl, deadlineOf(idIn(key), lease)];
       const ttl = Math.min(grantedTtl, Math.max(1, Math.ceil((deadline - now) / 1_000)));
       writeRecord(to, {
         $case: 'lease',

@@ -121,8 +121,8 @@ export class SimStore {
     };
     this.#ports = ports;
     this.#handlers = { ...kvService(store).handlers, ...leaseService(store).handlers, ...watchService(store).handlers };
-    onResult(learner.store, (log) => {
-      if (log === STORE) node.applied();
+    onResult(learner.store, (log, slot) => {
+      if (log === STORE) node.applied(slot);
     });
     node.start();
     new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();

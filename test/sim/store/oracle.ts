@@ -6,12 +6,13 @@ import { createHash } from 'node:crypto';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readHead } from '../../../shared/kv/head.ts';
+import { numberAt } from '../../../shared/base/bytes.ts';
 import { leasesOf } from '../../../shared/kv/leases.ts';
 import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
 import { isBefore, marksOf, placeAfter } from '../../../shared/kv/marks.ts';
 import { range, revisionHeader } from '../../../shared/kv/range.ts';
 import { eventAt, keyValue } from '../../../shared/kv/reading.ts';
-import { readEvent, rowKeys } from '../../../shared/kv/rows.ts';
+import { idIn, readEvent, rowKeys } from '../../../shared/kv/rows.ts';
 import type { Event } from '../../../shared/kv/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -128,8 +129,8 @@ export class StoreOracle {
   }
 
   #run(learner: string, slot: number, { requests }: Command, { results }: Outcome, rows: ReadableRows): void {
-    for (const [at, request] of requests.entries()) {
-      const result = results[at] && withPrevious(results[at], rows);
+    for (const [at, given] of requests.entries()) {
+      const [request, result] = asOneRenewal(given, results[at] && withPrevious(results[at], rows));
       const expected = this.model.run(request);
       if (result === undefined || !isSame(result, expected))
         this.#violation(
@@ -162,7 +163,7 @@ export class StoreOracle {
   #end(learner: string, slot: number, rows: ReadableRows): void {
     const { model } = this;
     const { revision } = readHead(rows);
-    const left = new Set(atOnce(leasesOf(rows)));
+    const left = new Set(atOnce(leasesOf(rows, (_, { deadline }) => deadline)));
     const end = (lease: bigint): void => {
       this.#mayEnd(lease);
       model.end(lease);
@@ -376,4 +377,14 @@ function shown(value: unknown): string {
   return JSON.stringify(value, (_, each: unknown) =>
     typeof each === 'bigint' ? Number(each) : each instanceof Uint8Array ? text(each) : each,
   );
+}
+
+/** The model knows etcd's requests, and a simulated client renews one lease on each stream. */
+function asOneRenewal(request: Request, result: Result | undefined): [Request, Result | undefined] {
+  if (request.request?.$case !== 'renew' || result?.response?.$case !== 'renew') return [request, result];
+  const [ID, TTL] = [idIn(request.request.value, 0), BigInt(numberAt(result.response.value.ttls, 0))];
+  return [
+    { ...request, request: { $case: 'leaseKeepAlive', value: { ID } } },
+    { ...result, response: { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL } } },
+  ];
 }

@@ -49,7 +49,7 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a lease ends though it was renewed',
-    find: 'if (lease.deadline > head.clock) rows.set',
-    replace: 'if (lease.deadline === 0) rows.set',
+    find: 'renewals.lastOf(keyOf(id))?.deadline ?? 0',
+    replace: '0',
   },
 ];

@@ -68,7 +68,7 @@ export class Stores {
     this.#default = new StoreServer(config, this.#ports, DEFAULT_STORE);
     this.#servers.set(this.#default.node.log, this.#default);
     ports.node.store.listen((event) => {
-      if (event.kind === 'result') this.#servers.get(event.log)?.node.applied();
+      if (event.kind === 'result') this.#servers.get(event.log)?.node.applied(event.slot);
     });
   }
 

@@ -22,10 +22,10 @@ interface Sent {
   readonly fail: (error: Error) => void;
 }
 
-function setUp(): { readonly batcher: Batcher; readonly sent: Sent[] } {
+function setUp(clock = new ManualClock()): { readonly batcher: Batcher; readonly sent: Sent[] } {
   const sent: Sent[] = [];
   const batcher = new Batcher({
-    clock: new ManualClock(),
+    clock,
     soon: queueMicrotask,
     execute: (command) =>
       new Promise((resolve, fail) => {
@@ -50,6 +50,24 @@ test.each([
   await nextTick();
   expect(sent.map(({ requests }) => requests.length)).toEqual(sizes);
 });
+
+test.each(['is applied', 'takes long'])(
+  'a lone request leaves at once, and later ones together once it %s',
+  async (how) => {
+    const clock = new ManualClock();
+    const { batcher, sent } = setUp(clock);
+    const sizes = (): number[] => sent.map(({ requests }) => requests.length);
+    for (let i = 0; i < 4; i++) {
+      void batcher.submit(putOf(1));
+      await nextTick();
+    }
+    expect(sizes()).toEqual([1]);
+    if (how === 'is applied') sent[0]!.apply();
+    else clock.advance(20);
+    await nextTick();
+    expect(sizes()).toEqual([1, 3]);
+  },
+);
 
 test('64 writers of 1 MiB wait and are all done, while a renewal passes them', async () => {
   const { batcher, sent } = setUp();

@@ -126,6 +126,9 @@ export interface Request {
     | //
     /** The member that clients are to take for the leader. Needs version 9. */
     { $case: "moveLeader"; value: bigint }
+    | //
+    /** Renews leases: eight bytes for each id, the highest first. Refused while users must log in. Needs version 9. */
+    { $case: "renew"; value: Uint8Array }
     | undefined;
 }
 
@@ -170,7 +173,13 @@ export interface Result {
     | { $case: "leaseKeepAlive"; value: LeaseKeepAliveResponse }
     | { $case: "alarm"; value: AlarmResponse }
     | { $case: "install"; value: InstallResponse }
+    | { $case: "renew"; value: Renewed }
     | undefined;
+}
+
+export interface Renewed {
+  /** For each id, the seconds that its lease lives again, 0 if there is none: eight bytes, the highest first. */
+  ttls: Uint8Array;
 }
 
 function createBaseCommand(): Command {
@@ -582,6 +591,9 @@ export const Request: MessageFns<Request> = {
         }
         writer.uint32(400).uint64(message.request.value);
         break;
+      case "renew":
+        writer.uint32(330).bytes(message.request.value);
+        break;
     }
     return writer;
   },
@@ -878,6 +890,14 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "moveLeader", value: reader.uint64() as bigint };
             continue;
           }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.request = { $case: "renew", value: reader.bytes() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -958,6 +978,8 @@ export const Request: MessageFns<Request> = {
         ? { $case: "install", value: Install.fromJSON(object.install) }
         : isSet(object.move_leader)
         ? { $case: "moveLeader", value: BigInt(object.move_leader) }
+        : isSet(object.renew)
+        ? { $case: "renew", value: bytesFromBase64(object.renew) }
         : undefined,
     };
   },
@@ -1033,6 +1055,8 @@ export const Request: MessageFns<Request> = {
       obj.install = Install.toJSON(message.request.value);
     } else if (message.request?.$case === "moveLeader") {
       obj.move_leader = message.request.value.toString();
+    } else if (message.request?.$case === "renew") {
+      obj.renew = base64FromBytes(message.request.value);
     }
     return obj;
   },
@@ -1240,6 +1264,12 @@ export const Request: MessageFns<Request> = {
       case "moveLeader": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "moveLeader", value: BigInt(object.request.value) };
+        }
+        break;
+      }
+      case "renew": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "renew", value: object.request.value };
         }
         break;
       }
@@ -1613,6 +1643,9 @@ export const Result: MessageFns<Result> = {
       case "install":
         InstallResponse.encode(message.response.value, writer.uint32(122).fork()).join();
         break;
+      case "renew":
+        Renewed.encode(message.response.value, writer.uint32(74).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1705,6 +1738,14 @@ export const Result: MessageFns<Result> = {
             message.response = { $case: "install", value: InstallResponse.decode(reader, reader.uint32()) };
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.response = { $case: "renew", value: Renewed.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1735,6 +1776,8 @@ export const Result: MessageFns<Result> = {
         ? { $case: "alarm", value: AlarmResponse.fromJSON(object.alarm) }
         : isSet(object.install)
         ? { $case: "install", value: InstallResponse.fromJSON(object.install) }
+        : isSet(object.renew)
+        ? { $case: "renew", value: Renewed.fromJSON(object.renew) }
         : undefined,
     };
   },
@@ -1761,6 +1804,8 @@ export const Result: MessageFns<Result> = {
       obj.alarm = AlarmResponse.toJSON(message.response.value);
     } else if (message.response?.$case === "install") {
       obj.install = InstallResponse.toJSON(message.response.value);
+    } else if (message.response?.$case === "renew") {
+      obj.renew = Renewed.toJSON(message.response.value);
     }
     return obj;
   },
@@ -1818,7 +1863,80 @@ export const Result: MessageFns<Result> = {
         }
         break;
       }
+      case "renew": {
+        if (object.response?.value !== undefined && object.response?.value !== null) {
+          message.response = { $case: "renew", value: Renewed.fromPartial(object.response.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseRenewed(): Renewed {
+  return { ttls: new Uint8Array(0) };
+}
+
+export const Renewed: MessageFns<Renewed> = {
+  encode(message: Renewed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ttls.length !== 0) {
+      writer.uint32(10).bytes(message.ttls);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Renewed {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRenewed();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ttls = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Renewed {
+    return { ttls: isSet(object.ttls) ? bytesFromBase64(object.ttls) : new Uint8Array(0) };
+  },
+
+  toJSON(message: Renewed): unknown {
+    const obj: any = {};
+    if (message.ttls.length !== 0) {
+      obj.ttls = base64FromBytes(message.ttls);
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<Renewed>, I>>(base?: I): Renewed {
+    return Renewed.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Renewed>, I>>(object: I): Renewed {
+    const message = createBaseRenewed();
+    message.ttls = object.ttls ?? new Uint8Array(0);
     return message;
   },
 };
