@@ -12,7 +12,7 @@ import {
 } from '../../shared/client/local-ports.ts';
 import type { RoleName } from '../../shared/client/local-ports.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import { portAbove } from '../../shared/rpc/connection.ts';
+import { portAbove } from '../../shared/rpc/loopback.ts';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
 
 export { DEFAULT_PORT_BASE, ROLES } from '../../shared/client/local-ports.ts';

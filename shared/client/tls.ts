@@ -3,6 +3,7 @@ import { checkServerIdentity } from 'node:tls';
 import type { PeerCertificate } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { Certificates } from '../rpc/tls/certificates.ts';
+import { RenewedCredentials } from '../rpc/tls/credentials.ts';
 import type { Secured } from '../rpc/connection.ts';
 import type { MemberRole } from '../rpc/membership.ts';
 
@@ -47,7 +48,9 @@ function open(files: TlsFiles): Secure {
       const key = `${role ?? ''} ${host}`;
       const made =
         known.get(key) ??
-        certificates.credentials((shown) => faultOf(shown, { host, role }, certificates.own?.x509.subjectAltName));
+        new RenewedCredentials(
+          certificates.secure((shown) => faultOf(shown, { host, role }, certificates.own?.x509.subjectAltName)),
+        );
       known.set(key, made);
       return made;
     },

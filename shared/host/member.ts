@@ -18,12 +18,11 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import type { Asked, Said } from './discovery/arrival.ts';
 import type { Faults } from '../rpc/faults/faults.ts';
 import { errorReader } from '../rpc/call-error.ts';
-import { connect } from '../rpc/connection.ts';
-import type { Connection } from '../rpc/connection.ts';
-import type { ChannelTuning } from '../rpc/options.ts';
+import { Channel } from '../rpc/link/channel.ts';
+import type { ChannelTuning } from '../rpc/tuning.ts';
 import type { Membership, MemberRole } from '../rpc/membership.ts';
-import { PersistentStream } from '../rpc/persistent-stream.ts';
-import type { PersistentStreamOptions } from '../rpc/persistent-stream.ts';
+import { PersistentStream } from '../rpc/link/persistent-stream.ts';
+import type { PersistentStreamOptions } from '../rpc/link/persistent-stream.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import type { Timing } from '../base/timing.ts';
 
@@ -46,10 +45,10 @@ export class Member {
   readonly role: MemberRole;
   readonly id: number;
   readonly address: string;
-  readonly connection: Connection;
+  readonly connection: Channel;
   readonly #ports: MemberPorts;
   readonly #tuning: ChannelTuning;
-  readonly #connections: Connection[] = [];
+  readonly #connections: Channel[] = [];
   #heardAt: number | undefined;
   #roundTripUs: number | undefined;
   #trouble: string | undefined = 'not connected yet';
@@ -68,8 +67,8 @@ export class Member {
   }
 
   /** Makes another connection, for messages that must not wait behind those of the first. It ends with the member. */
-  connect(): Connection {
-    const connection = connect(this.address, {
+  connect(): Channel {
+    const connection = new Channel(this.address, {
       fromStatus: errorReader(this.address, this.role),
       ...this.#tuning,
       ...this.#ports.membership.towards(this.role, this.id),
@@ -210,7 +209,7 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   'method' | 'hello' | 'frame' | 'bytesOf' | 'queueBytesMax' | 'onDown'
 > {
   /** Default: the member's first connection. */
-  readonly connection?: Connection;
+  readonly connection?: Channel;
   /** Decodes a message. One that cannot be decoded is logged and dropped. */
   readonly read: (message: Res) => Frame;
   /** The member that a welcome names. A frame with a second welcome is dropped. */

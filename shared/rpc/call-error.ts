@@ -5,6 +5,7 @@
 import { SynodError, shortened } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import type { Reason } from '../base/reasons.ts';
+import { STATUS } from './server/response-headers.ts';
 import { OUTCOME_TRAILER, errorOf } from '../wire/status.ts';
 import type { ReceivedStatus } from '../wire/status.ts';
 
@@ -82,10 +83,36 @@ const BROKEN: Meaning = {
   message: ({ address }, text) =>
     `the call to ${address} broke off (${text}): the process there may have ended, or the network has failed`,
 };
+export const UNREADABLE = {
+  message: ({ address }: Pick<Callee, 'address'>) =>
+    `${address} gave an answer that cannot be read, or an error without a text`,
+};
 const OTHER_ROLE: Meaning = {
   message: ({ address, role }, text) =>
     `what answers at ${address} is not ${/^[aeiou]/.test(role) ? 'an' : 'a'} ${role} (${text})`,
 };
+
+function failed(code: number, details: string): ReceivedStatus {
+  return { code, details, get: () => undefined };
+}
+
+/** The statuses that a role's own end of a call gives. They are in the words of grpc-js, so that `TRANSPORT` reads both. */
+export const FAILED = {
+  name: (address: string) => failed(STATUS.unavailable, `Name resolution failed for target dns:${address}`),
+  connect: (why: string) =>
+    failed(STATUS.unavailable, `No connection established. Last error: ${why}. Resolution note`),
+  cut: failed(STATUS.unavailable, 'Failed to connect'),
+  closed: failed(STATUS.unavailable, 'Channel closed before call started'),
+  dropped: failed(STATUS.unavailable, 'Connection dropped'),
+  refused: failed(STATUS.unavailable, 'Stream refused by server'),
+  reset: (why: string) => failed(STATUS.unavailable, `Received RST_STREAM ${why}`),
+  lateConnection: failed(STATUS.deadlineExceeded, 'Waiting for LB pick'),
+  late: failed(STATUS.deadlineExceeded, 'Deadline exceeded'),
+  cancelled: failed(STATUS.cancelled, 'Cancelled on client'),
+  unwritable: (why: string) => failed(STATUS.internal, `Request message serialization failure: ${why}`),
+  unreadable: failed(STATUS.internal, ''),
+  other: failed,
+} as const;
 
 /**
  * grpc-js tells its failures apart only by their texts, which are read here and nowhere else. The first match counts.
@@ -150,6 +177,7 @@ export function errorReader(
 }
 
 function meaningOf(status: ReceivedStatus, { code }: SynodError): Meaning {
+  if (status.details === '') return UNREADABLE;
   // The transport of our server says this, and knows no reasons.
   if (code === 'UNIMPLEMENTED' && status.details.startsWith('there is no method ')) return OTHER_ROLE;
   // Only a member's own refusal states an outcome.
@@ -173,7 +201,7 @@ export function namingPort(
 }
 
 /** The fault in the middle of a text of grpc-js. A moment of time may follow, and how the name was resolved. */
-const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolution note/;
+const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolution note/s;
 
 /** Puts what grpc-js, Node and OpenSSL say of a failed connection into words for an operator. */
 function whyNotSent({ address, tlsSetting }: Callee, details: string): string {

@@ -1,4 +1,4 @@
-/** A client connection to one address, and calls over it. */
+/** A connection of grpc-js to one address, and calls over it: for the client and the tools. Roles call with `link/channel.ts`. */
 import { isIP } from 'node:net';
 import { Client, Metadata, connectivityState, credentials, status } from '@grpc/grpc-js';
 import type {
@@ -13,29 +13,26 @@ import type { SynodError } from '../base/errors.ts';
 import { answerDecoder } from '../wire/raw.ts';
 import type { ReceivedStatus } from '../wire/status.ts';
 import { hostOf } from './loopback.ts';
-import { errorReader, namingPort } from './call-error.ts';
+import { errorReader, UNREADABLE } from './call-error.ts';
 import { GuardedCredentials } from './guarded-credentials.ts';
 import { withSecret } from './keyring.ts';
 import type { Method } from './methods.ts';
-import { isLookingUp, targetOf } from './names.ts';
+import { targetOf } from './name-resolver.ts';
+import { isLookingUp } from './names.ts';
 import { channelOptions } from './options.ts';
-import type { ChannelTuning } from './options.ts';
+import type { ClientTuning } from './options.ts';
+import { STUCK_MS } from './tuning.ts';
+import type { CallTuning } from './tuning.ts';
 
 const CONNECT_STEPS = 4;
-/** The time that a new connection has for its handshakes, however many calls fail meanwhile: a little less than a usual attempt. Milliseconds. */
-export const STUCK_MS = 1_800;
 
 /** A connection over TLS. */
 export interface Secured {
   /** For connections to this host. */
   readonly credentials: (host: string) => ChannelCredentials;
-  /** The connection goes to this many ports above that of the address. Default 0. */
-  readonly portOffset?: number;
-  /** For members: see `ReadAhead`. Default false. */
-  readonly readsAhead?: boolean;
 }
 
-export interface ConnectOptions extends ChannelTuning {
+export interface ConnectOptions extends ClientTuning {
   /** Default: no TLS. */
   readonly secured?: Secured | undefined;
   /** Without TLS: it refuses a name that leads to another machine. Default false. */
@@ -44,16 +41,10 @@ export interface ConnectOptions extends ChannelTuning {
   readonly fromStatus?: (status: ReceivedStatus) => SynodError;
   /** What every call passes through. Default: nothing. */
   readonly interceptors?: Interceptor[];
+  /** Of every call, unless there is `metadata`. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** The headers of a call. Default: none. */
   readonly metadata?: () => Metadata;
-}
-
-export interface CallTuning {
-  /** Milliseconds until the call ends with DEADLINE_EXCEEDED, whose outcome is unknown. */
-  readonly timeoutMs: number;
-  /** Cancels the call. */
-  readonly signal?: AbortSignal;
-  readonly headers?: Readonly<Record<string, string>>;
 }
 
 type StreamTuning = Partial<CallTuning>;
@@ -81,8 +72,7 @@ export class Connection {
 
   constructor(address: string, options: ConnectOptions) {
     this.address = address;
-    const [read, offset] = [options.fromStatus ?? errorReader(address), options.secured?.portOffset];
-    this.#fromStatus = offset === undefined ? read : namingPort(read, portAbove(address, offset));
+    this.#fromStatus = options.fromStatus ?? errorReader(address);
     this.#options = options;
     this.#client = this.#open();
   }
@@ -171,8 +161,7 @@ export class Connection {
     const plain = isLoopbackOnly ? ON_LOOPBACK : WITHOUT_TLS;
     if (secured === undefined) return new Client(targetOf(this.address), plain, { ...options, interceptors });
     const host = hostOf(this.address);
-    const target = targetOf(portAbove(this.address, secured.portOffset ?? 0));
-    return new Client(target, new GuardedCredentials(secured.credentials(host), { readsAhead: secured.readsAhead }), {
+    return new Client(targetOf(this.address), new GuardedCredentials(secured.credentials(host)), {
       ...options,
       interceptors,
       // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.
@@ -181,7 +170,7 @@ export class Connection {
   }
 
   #metadata(headers?: Readonly<Record<string, string>>): Metadata {
-    const own = this.#options.metadata?.() ?? new Metadata();
+    const own = this.#options.metadata?.() ?? Metadata.fromHttp2Headers(this.#options.headers ?? {});
     const usual = this.#options.secured === undefined ? withSecret(own, this.address) : own;
     if (headers === undefined) return usual;
     const all = usual.clone();
@@ -250,7 +239,7 @@ export class Connection {
     const code = typeof given === 'number' ? given : status.INTERNAL;
     return this.#fromStatus({
       code: details === NO_ANSWER ? status.INTERNAL : code,
-      details: details || `${this.address} gave an answer that cannot be read, or an error without a text`,
+      details: details || UNREADABLE.message(this),
       get: (trailer) => {
         const [value] = metadata?.get(trailer) ?? [];
         return typeof value === 'string' ? value : undefined;
@@ -273,10 +262,4 @@ export class Connection {
 
 function streamOptions(call: Partial<CallTuning>): CallOptions {
   return call.timeoutMs === undefined ? {} : { deadline: Date.now() + call.timeoutMs };
-}
-
-/** The same host, so many ports higher. */
-export function portAbove(address: string, ports: number): string {
-  const at = address.lastIndexOf(':') + 1;
-  return `${address.slice(0, at)}${Number(address.slice(at)) + ports}`;
 }

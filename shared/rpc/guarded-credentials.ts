@@ -9,16 +9,14 @@
 import http2 from 'node:http2';
 import type { ClientHttp2Session, ClientSessionOptions, IncomingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
-import { isLoopback } from './loopback.ts';
-import { ReadAhead } from './read-ahead.ts';
+import { requireLoopback } from './loopback.ts';
 
 /** How long a socket may stay open after its channel is closed. Milliseconds. */
 export const GRACE_MS = 5_000;
 
-const guardedSockets = new WeakMap<object, ReadAhead | undefined>();
+const guardedSockets = new WeakSet<object>();
 
 // grpc-js has no option against pushes and does not show its sessions, so the setting is added on its way to Node. It holds before the peer
 // has acknowledged it. Sessions on other sockets, such as those of an application that uses our client, stay as they are.
@@ -26,23 +24,20 @@ const { connect } = http2;
 http2.connect = ((authority: string | URL, options?: ClientSessionOptions, listener?: () => void) => {
   const { createConnection: create, settings } = options ?? {};
   if (create === undefined || settings === undefined) return connect(authority, options, listener);
-  const dialled: { isGuarded: boolean; readAhead?: ReadAhead | undefined } = { isGuarded: false };
+  const dialled = { isGuarded: false };
   const createConnection: typeof create = (...args) => {
     const socket = create(...args);
     dialled.isGuarded = guardedSockets.has(socket);
-    dialled.readAhead = guardedSockets.get(socket);
     // Node reads the settings after this. They are not copied, because a second copy of this module may wrap this function again.
     if (dialled.isGuarded) settings.enablePush = false;
     return socket;
   };
   const session = connect(authority, { ...options, createConnection }, listener);
-  if (dialled.isGuarded) guardSession(session, dialled.readAhead);
+  if (dialled.isGuarded) guardSession(session);
   return session;
 }) as typeof connect;
 
 interface Guards {
-  /** See `ReadAhead`; only for credentials with TLS. */
-  readonly readsAhead?: boolean | undefined;
   /** Nothing is sent to a peer on another machine. */
   readonly isLoopbackOnly?: boolean | undefined;
 }
@@ -79,7 +74,7 @@ export class GuardedCredentials extends ChannelCredentials {
 /** grpc-js destroys a connector when its channel is closed, or has dropped the address. */
 function guarded(
   connector: experimental.SecureConnector,
-  { readsAhead = false, isLoopbackOnly = false }: Guards,
+  { isLoopbackOnly = false }: Guards,
 ): experimental.SecureConnector {
   const sockets = new Set<Socket>();
   let isDestroyed = false;
@@ -89,13 +84,11 @@ function guarded(
     async connect(socket) {
       // grpc-js destroys the socket after an error.
       if (isDestroyed) throw new Error('the channel is closed');
-      if (isLoopbackOnly && !isLoopback(socket.remoteAddress ?? ''))
-        throw new Error(`${socket.remoteAddress ?? 'it'} is beyond loopback, where members need TLS`);
+      if (isLoopbackOnly) requireLoopback(socket);
       sockets.add(socket.once('close', () => sockets.delete(socket)));
       const connected = await connector.connect(socket);
       connected.socket.once('finish', () => connected.socket.destroy());
-      const { socket: secured } = connected;
-      guardedSockets.set(secured, readsAhead && secured instanceof TLSSocket ? new ReadAhead(secured) : undefined);
+      guardedSockets.add(connected.socket);
       return connected;
     },
     destroy() {
@@ -115,7 +108,7 @@ const OUTLIVE_MS = 1_000;
  * Calls on this session take no compressed answers, and say so: a few kilobytes would become megabytes, which flow control does not see.
  * A call fails if its answer is compressed all the same.
  */
-function guardSession(session: ClientHttp2Session, readAhead: ReadAhead | undefined): void {
+function guardSession(session: ClientHttp2Session): void {
   let isKept = false;
   const request = session.request.bind(session);
   session.request = (headers, options) => {
@@ -127,7 +120,6 @@ function guardSession(session: ClientHttp2Session, readAhead: ReadAhead | undefi
     stream.once('response', (answer: IncomingHttpHeaders) => {
       if ('grpc-encoding' in answer) answer['grpc-encoding'] = 'identity';
     });
-    readAhead?.follow(stream);
     return stream;
   };
 }

@@ -1,6 +1,5 @@
 /** A cluster without TLS, which runs on loopback. Whoever shows its generated secret is a member or an operator; everybody else is a client. */
 import { timingSafeEqual } from 'node:crypto';
-import { Metadata } from '@grpc/grpc-js';
 import { SynodError } from '../base/errors.ts';
 import { ANONYMOUS, SECRET_HOLDER } from '../wire/codec/header.ts';
 import type { Caller } from '../wire/codec/header.ts';
@@ -27,15 +26,8 @@ export class MembershipSecret implements Membership {
   }
 
   /** What this process sends with its calls to other members. */
-  towards(): { readonly metadata: () => Metadata; readonly isLoopbackOnly: true } {
-    return {
-      isLoopbackOnly: true,
-      metadata: () => {
-        const metadata = new Metadata();
-        metadata.set(SECRET_HEADER, this.#secret);
-        return metadata;
-      },
-    };
+  towards(): { readonly headers: Readonly<Record<string, string>>; readonly isLoopbackOnly: true } {
+    return { headers: { [SECRET_HEADER]: this.#secret }, isLoopbackOnly: true };
   }
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller {

@@ -3,22 +3,21 @@ import type { Caller, Role } from '../wire/codec/header.ts';
 import type { Rights } from '../wire/rights.ts';
 import type { SecuredPages } from './admin.ts';
 import type { HostPort } from '../process/config/values.ts';
-import type { ConnectOptions } from './connection.ts';
 import type { CallHead } from './guard.ts';
+import type { ChannelOptions } from './link/channel.ts';
 import type { ServeOptions } from './serve.ts';
 import type { Identities } from './tls/identity.ts';
 
 /** A role that serves; a client is no member. */
 export type MemberRole = Exclude<Role, 'client'>;
 
+export type Towards = Pick<ChannelOptions, 'headers' | 'secure' | 'portOffset' | 'isLoopbackOnly'>;
+
 export interface Membership {
   /** Reads the cluster's own certificates. Undefined without TLS. */
   readonly identities?: Identities;
   /** For connections to a member. Without `id`, every member of the role is right. */
-  readonly towards: (
-    role: MemberRole,
-    id: number | undefined,
-  ) => Pick<ConnectOptions, 'metadata' | 'secured' | 'isLoopbackOnly'>;
+  readonly towards: (role: MemberRole, id: number | undefined) => Towards;
   /**
    * The caller, as far as its credential proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
    * the roles' own services.

@@ -18,7 +18,7 @@ import { spanFor } from '../../shared/client/store/requests.ts';
 import { nextChange } from '../../shared/client/store/watching.ts';
 import { realClock, realRandom } from '../../shared/process/clock.ts';
 import { Connection } from '../../shared/rpc/connection.ts';
-import { FOR_VALUES } from '../../shared/rpc/options.ts';
+import { FOR_VALUES } from '../../shared/rpc/tuning.ts';
 import { ClusterService, KVService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { until } from '../support/until.ts';
 

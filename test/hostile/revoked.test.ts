@@ -11,7 +11,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { issue, makeAuthority } from '../../shared/ops/cert/authority.ts';
 import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf } from '../../shared/base/errors.ts';
-import { connect } from '../../shared/rpc/connection.ts';
+import { Channel } from '../../shared/rpc/link/channel.ts';
 import { serve } from '../../shared/rpc/serve.ts';
 import { SPIFFE_IDS } from '../../shared/rpc/tls/identity.ts';
 import { MEMBERS_PORT, TlsMembership } from '../../shared/rpc/tls/membership.ts';
@@ -67,7 +67,7 @@ async function twoAcceptors() {
   closing.push(() => served.close(0));
   const address = served.address.replace(/\d+$/, (number) => String(Number(number) - MEMBERS_PORT));
   const dial = () => {
-    const connection = connect(address, caller.membership.towards('acceptor', 1));
+    const connection = new Channel(address, caller.membership.towards('acceptor', 1));
     closing.push(() => connection.close());
     const call = () =>
       connection

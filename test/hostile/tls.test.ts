@@ -15,9 +15,9 @@ import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { connect as connectClient } from '../../shared/client/index.ts';
-import { faultOf, securedBy } from '../../shared/client/tls.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
+import { faultOf } from '../../shared/client/tls.ts';
+import { Channel } from '../../shared/rpc/link/channel.ts';
+import { Certificates } from '../../shared/rpc/tls/certificates.ts';
 import { serve } from '../../shared/rpc/serve.ts';
 import { MEMBERS_PORT, TlsMembership, usesTls } from '../../shared/rpc/tls/membership.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -66,11 +66,14 @@ async function answerOf(address: string, shown: Shown, path: string, message?: U
 }
 
 /** A member's connection to another one. */
-async function connectionTo(name: string, own: string): Promise<Connection> {
+async function connectionTo(name: string, own: string): Promise<Channel> {
   const { 'tls.ca': ca, 'tls.cert': cert, 'tls.key': key } = await roles.files(own);
-  const secured = securedBy({ ca, cert, key });
-  if (secured === undefined) throw new Error('there is no TLS');
-  return connect(roles.member(name).grpc, { secured: { ...secured, portOffset: MEMBERS_PORT } });
+  const certificates = new Certificates({ files: { ca, cert, key }, use: 'member' });
+  certificates.close();
+  return new Channel(roles.member(name).grpc, {
+    secure: certificates.secure(() => undefined),
+    portOffset: MEMBERS_PORT,
+  });
 }
 
 /** What acceptor 2 holds of TLS: its own certificate, and how it looks at others. */
@@ -370,7 +373,7 @@ describe('a member that calls acceptor 1', () => {
   /** What it hears at an address: `OK`, or why it does not speak there. */
   async function hears(address: string): Promise<string> {
     const membership = await membershipOf('acceptor/2');
-    const connection = connect(address, membership.towards('acceptor', 1));
+    const connection = new Channel(address, membership.towards('acceptor', 1));
     const answer = await connection.unary(healthCheck, Buffer.alloc(0), CALL).then(
       () => 'OK',
       (error: unknown) => messageOf(error),

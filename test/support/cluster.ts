@@ -82,8 +82,8 @@ export class Harness {
 
   at(address: string): Connection {
     // As a member, so that tests can say what members say.
-    const { metadata } = new MembershipSecret(this.cluster.secret).towards();
-    const known = this.#connections.get(address) ?? connect(address, { fromStatus: errorReader(address), metadata });
+    const { headers } = new MembershipSecret(this.cluster.secret).towards();
+    const known = this.#connections.get(address) ?? connect(address, { fromStatus: errorReader(address), headers });
     this.#connections.set(address, known);
     return known;
   }

@@ -11,7 +11,7 @@ import type { Ballot } from '../../shared/paxos/ballot.ts';
 import type { Accept, FromAcceptor, Prepare, ToAcceptor } from '../../shared/paxos/messages.ts';
 import { configurationId } from '../../shared/host/configuration.ts';
 import { connect } from '../../shared/rpc/connection.ts';
-import type { ChannelTuning } from '../../shared/rpc/options.ts';
+import type { ChannelTuning } from '../../shared/rpc/tuning.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { raw } from '../../shared/wire/raw.ts';
 import { realClock } from '../../shared/process/clock.ts';

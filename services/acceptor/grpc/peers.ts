@@ -2,7 +2,7 @@
 import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
 import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 import type { Method } from '../../../shared/rpc/methods.ts';
-import { FOR_VALUES } from '../../../shared/rpc/options.ts';
+import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
@@ -17,8 +17,6 @@ import { ConfigurationServiceService as Service } from '../../../shared/wire/gen
 const UNUSED_MS = 120_000;
 /** The same if it does not stand. Former members are asked every 5 s, and a slow connection to one must last until then. Milliseconds. */
 const IN_VAIN_MS = 7_000;
-/** A failure is forgotten after so long without a call. Milliseconds. */
-const FAILED_MS = 2_000;
 
 export class Peers {
   readonly #host: MemberPorts;
@@ -36,10 +34,7 @@ export class Peers {
       member: new Member('acceptor', acceptor, address, this.#host, FOR_VALUES),
       usedAt: 0,
     };
-    const now = this.#host.clock.now();
-    // grpc-js would fail the next call with the old error before it looks the name up again.
-    if (now - known.usedAt >= FAILED_MS && known.member.connection.hasFailed) known.member.connection.renew();
-    known.usedAt = now;
+    known.usedAt = this.#host.clock.now();
     this.#members.set(key, known);
     if (this.#isClosed) known.member.close();
     return known.member;
@@ -87,7 +82,6 @@ export class Peers {
   closeUnused(): void {
     const now = this.#host.clock.now();
     for (const [key, { member, usedAt }] of this.#members) {
-      // One that does not stand is dialled again every second.
       const isInVain = !member.connection.isUp && member.connection.unaryCalls === 0;
       if (now - usedAt < (isInVain ? IN_VAIN_MS : UNUSED_MS)) continue;
       member.close();

@@ -2,7 +2,7 @@
 import { PROBE } from '../../../shared/paxos/messages.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
-import { FOR_VALUES } from '../../../shared/rpc/options.ts';
+import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';

@@ -1,5 +1,4 @@
 /** Copies of logs between learners, as gRPC streams. */
-import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Copy, CopyPart, CopyQuestion } from '../copy/parts.ts';
 import { STALL_MS } from '../copy/copying.ts';
@@ -7,41 +6,27 @@ import type { LearnerNode } from '../node.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
+import type { Channel } from '../../../shared/rpc/link/channel.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { answerDecoder, same } from '../../../shared/wire/raw.ts';
 import { drained } from '../serve/calls.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
-
-/** A stream reads 16 messages ahead. They wait as bytes, because decoded rows can take a hundred times as much memory. */
-const UNDECODED = { ...LearnerServiceService.catchUp, responseSerialize: same, responseDeserialize: same };
-const decode = answerDecoder(LearnerServiceService.catchUp);
 
 /** The giver may wait `STALL_MS` for the end of a command before its first part. Milliseconds. */
 const PATIENCE_MS = STALL_MS + 10_000;
 
 /** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still. */
-export function openCopy(connection: Connection, header: Header, question: CopyQuestion): Copy {
+export function openCopy(connection: Channel, header: Header, question: CopyQuestion): Copy {
   const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
-  const stream = connection.serverStream(UNDECODED, request);
-  return {
-    from: connection.address,
-    parts: partsOf(inTime(stream, connection.address), connection),
-    close: () => {
-      stream.cancel();
-    },
-  };
+  const abort = new AbortController();
+  const stream = connection.serverStream(LearnerServiceService.catchUp, request, { signal: abort.signal });
+  return { from: connection.address, parts: partsOf(inTime(stream, connection.address)), close: () => abort.abort() };
 }
 
 /** Only the time that the reader waits counts. Whoever reads must end the stream after an error. */
-export async function* inTime(
-  stream: AsyncIterable<Buffer>,
-  from: string,
-  clock: Clock = realClock,
-): AsyncGenerator<Buffer> {
+export async function* inTime<T>(stream: AsyncIterable<T>, from: string, clock: Clock = realClock): AsyncGenerator<T> {
   const messages = stream[Symbol.asyncIterator]();
   for (;;) {
     const coming = messages.next();
@@ -53,23 +38,17 @@ export async function* inTime(
   }
 }
 
-async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncGenerator<CopyPart> {
+async function* partsOf(stream: AsyncIterable<CatchUpResponse>): AsyncGenerator<CopyPart> {
   try {
-    for await (const bytes of stream) {
-      const { part } = decode(bytes);
+    for await (const { part } of stream) {
       if (part === undefined) return;
       yield part;
     }
   } catch (error) {
-    if (!isServiceError(error)) throw error;
-    const refusal = from.errorOf(error);
     // The code of that refusal would mean that the other learner lacks the log.
-    throw refusal.reason === 'other-cluster' ? new SynodError('UNAVAILABLE', refusal.message) : refusal;
+    const isOfOthers = error instanceof SynodError && error.reason === 'other-cluster';
+    throw isOfOthers ? new SynodError('UNAVAILABLE', error.message) : error;
   }
-}
-
-function isServiceError(error: unknown): error is ServiceError {
-  return error instanceof Error && 'details' in error && 'metadata' in error;
 }
 
 /** A learner that takes nothing of a copy for this long is given up. It asks again if it still needs the log. Milliseconds. */

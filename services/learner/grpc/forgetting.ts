@@ -1,7 +1,7 @@
 /** Tells all acceptors to forget the disk of a learner that will not come back. Each acceptor decides for itself. */
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import type { RecordedLearner } from '../../../shared/paxos/messages.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
+import type { Channel } from '../../../shared/rpc/link/channel.ts';
 import type { Member } from '../../../shared/host/member.ts';
 import { bytesOf, hexOf, ID_BYTES, refuse } from '../../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
@@ -104,7 +104,7 @@ export class Forgetting {
     return { learnerDisk, acceptors, missing, lost: [...lost], freed: [], keptBecause: '' };
   }
 
-  async #ask(connection: Connection, disk: string, force: boolean): Promise<ForgetResponse> {
+  async #ask(connection: Channel, disk: string, force: boolean): Promise<ForgetResponse> {
     const request = {
       header: writeHeader(this.#options.header),
       learnerDisk: bytesOf(disk, ID_BYTES, 'learner_disk'),

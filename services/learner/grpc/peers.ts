@@ -7,8 +7,8 @@ import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
-import { FOR_VALUES } from '../../../shared/rpc/options.ts';
+import type { Channel } from '../../../shared/rpc/link/channel.ts';
+import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
 import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../../shared/wire/codec/fields.ts';
@@ -136,7 +136,7 @@ export class Peers {
   }
 
   /** Throws UNAVAILABLE for a learner that is not known any more. */
-  connectionTo(learner: number): Connection {
+  connectionTo(learner: number): Channel {
     const link = this.links.find(({ id }) => id === learner);
     if (link === undefined) throw new SynodError('UNAVAILABLE', `learner ${learner} is not known any more`);
     return link.member.connection;

@@ -2,7 +2,6 @@
  * The links to the proposers. They carry the streams of commands, and requests to fill gaps: slots that have votes but no quorum. This also
  * notices if no proposer can be called, or all refuse this learner.
  */
-import type { ServiceError } from '@grpc/grpc-js';
 import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
@@ -87,23 +86,20 @@ export class ProposerLinks implements Proposers {
   open(id: number, { log, key, session }: StreamHello, listener: (event: StreamEvent) => void): ProposalStream {
     const proposer = this.#proposers.find((each) => each.id === id);
     assert(proposer !== undefined, 'R12', () => `proposer ${id} is not known`);
-    const { connection } = proposer;
-    const stream = connection.bidi(ProposerServiceService.proposeStream);
-    stream.on('data', (message: ProposeStreamResponse) => {
-      for (const event of eventsOf(message)) listener(event);
-    });
-    stream.on('error', (status: ServiceError) => {
-      const error = connection.errorOf(status);
-      if (error.code !== 'CANCELLED') proposer.lookAgain(error);
-      listener({ kind: 'broken', error });
+    const stream = proposer.connection.bidi(ProposerServiceService.proposeStream, {
+      onMessage: (message) => {
+        for (const event of eventsOf(message)) listener(event);
+      },
+      onEnd: (error = new SynodError('UNAVAILABLE', `${proposer.address} ended the stream`, 'unknown')) => {
+        if (error.code !== 'CANCELLED') proposer.lookAgain(error);
+        listener({ kind: 'broken', error });
+      },
     });
     const header = writeHeader(this.#ports.header);
-    stream.write({ hello: { header, log, protocol: Protocol.PROTOCOL_MULTI, client: key, session }, proposals: [] });
+    stream.send({ hello: { header, log, protocol: Protocol.PROTOCOL_MULTI, client: key, session }, proposals: [] });
     return {
-      send: (proposals) => stream.write({ hello: undefined, proposals: [{ ...proposals, progress: false }] }),
-      close: () => {
-        stream.cancel();
-      },
+      send: (proposals) => stream.send({ hello: undefined, proposals: [{ ...proposals, progress: false }] }),
+      close: stream.cancel,
     };
   }
 
@@ -117,8 +113,8 @@ export class ProposerLinks implements Proposers {
     const { log } = this.#ports;
     if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
-    // Never rejects. The next look sees what came of it.
-    for (const { connection } of this.#proposers) if (!connection.isUp) void connection.connects(0);
+    // The next look sees what came of it.
+    for (const { connection } of this.#proposers) connection.connect();
     if (this.#isConnected) {
       if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
       this.#misses = 0;

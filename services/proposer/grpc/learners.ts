@@ -3,7 +3,6 @@
  * the trim floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one
  * as well.
  */
-import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import type { Budget } from '../../../shared/base/budget.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -21,7 +20,6 @@ import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 import { everyBeat } from '../../../shared/base/ticker.ts';
 import { readMs, SessionTables } from '../session-tables.ts';
@@ -272,27 +270,15 @@ export class LearnerLinks {
     { log, slot, timeoutMs, abort: { signal }, newReader }: TableRequest,
   ): Promise<Table | 'ended'> {
     const request = { header: writeHeader(this.#ports.header), log, atLeast: slot };
-    const { connection } = link.member;
-    const stream = connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs });
-    // The status of a cancelled stream may come when nothing reads it any more.
-    stream.on('error', () => undefined);
-    const cancel = (): void => {
-      stream.cancel();
-    };
-    if (signal.aborted) cancel();
-    signal.addEventListener('abort', cancel, { once: true });
+    const stream = link.member.connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs, signal });
     const reader = newReader(link.member.id);
     try {
-      for await (const message of stream as AsyncIterable<SessionsResponse>) reader.add(message);
+      for await (const message of stream) reader.add(message);
       return reader.table();
     } catch (error) {
       reader.close();
-      cancel();
-      const why = error instanceof SynodError ? error : connection.errorOf(error as ServiceError);
-      if (why.code === 'NOT_FOUND') return 'ended';
-      throw why;
-    } finally {
-      signal.removeEventListener('abort', cancel);
+      if (error instanceof SynodError && error.code === 'NOT_FOUND') return 'ended';
+      throw error;
     }
   }
 }

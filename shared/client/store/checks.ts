@@ -1,6 +1,7 @@
 /** Finding out which store answers at a connection. */
 import type { ServiceError } from '@grpc/grpc-js';
-import type { CallTuning, Connection } from '../../rpc/connection.ts';
+import type { Connection } from '../../rpc/connection.ts';
+import type { CallTuning } from '../../rpc/tuning.ts';
 import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';

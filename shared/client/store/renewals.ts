@@ -1,5 +1,6 @@
 /** Renewals of leases, over a stream that lasts for one round of them. */
-import type { CallTuning, Connection } from '../../rpc/connection.ts';
+import type { Connection } from '../../rpc/connection.ts';
+import type { CallTuning } from '../../rpc/tuning.ts';
 import { LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, messagesOf } from '../errors.ts';

@@ -4,8 +4,8 @@
  */
 import { shortened } from '../../base/errors.ts';
 import { randomBytes } from 'node:crypto';
-import type { Interceptor } from '@grpc/grpc-js';
 import type { Clock, Random } from '../../base/clock.ts';
+import type { ChannelOptions } from '../link/channel.ts';
 import type { Route } from '../server/call.ts';
 import type { Log } from '../../base/log.ts';
 import { faultsAreOff, faultText, readFault, writeFault } from '../../wire/codec/fault.ts';
@@ -83,18 +83,10 @@ export class Faults {
     return { faultsOn: this.on, faults: this.lines() };
   }
 
-  /** What calls to a member pass through; nothing where faults are off. Give it to `connect`. */
-  towards(role: Role, id: number): { readonly interceptors?: Interceptor[] } {
+  /** What calls to a member pass through; nothing where faults are off. Give it to a `Channel`. */
+  towards(role: Role, id: number): Pick<ChannelOptions, 'around'> {
     if (!this.on) return {};
-    const interceptor: Interceptor = (options, nextCall) =>
-      // grpc-js needs no more of what comes back than the interface of the call that it gave, whatever its types say.
-      new ClientCall(
-        nextCall(options),
-        { role, id },
-        this.#ports,
-        options.deadline,
-      ) as unknown as ReturnType<Interceptor>;
-    return { interceptors: [interceptor] };
+    return { around: (begin) => (listener) => new ClientCall(begin, listener, { role, id }, this.#ports) };
   }
 
   /** What calls to this process pass through; nothing where faults are off. Give it to `serve`. */

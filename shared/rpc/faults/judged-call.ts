@@ -12,6 +12,9 @@ export interface CallPorts {
 /** A call that lost a message to chance ends after this, as TCP would give up or a peer would ask again. Milliseconds. */
 const ENDS_AFTER_MS = 500;
 
+/** Why a call ended here, for logs. */
+export const LOST_TEXT = 'a message of this call was lost to a fault that was made on purpose (faults); it begins anew';
+
 export class JudgedCall {
   readonly in: Lane;
   readonly out: Lane;

@@ -1,11 +1,10 @@
 /** A call that this process answers, its messages judged once the first of them said who calls. */
-import { status as STATUS } from '@grpc/grpc-js';
 import type { CallListener, Route, ServedCall } from '../server/call.ts';
 import type { RequestHeaders } from '../server/headers.ts';
+import { STATUS } from '../server/response-headers.ts';
 import type { CallStatus, Fields } from '../server/response-headers.ts';
 import { senderOf } from '../../wire/codec/sender.ts';
-import { LOST_TEXT } from './client-call.ts';
-import { JudgedCall } from './judged-call.ts';
+import { JudgedCall, LOST_TEXT } from './judged-call.ts';
 import type { CallPorts } from './judged-call.ts';
 import type { Item } from './lane.ts';
 
@@ -219,7 +218,7 @@ class ServerCall implements ServedCall, CallListener {
     const judged = new JudgedCall(senderOf(this.#path, message), this.#ports, () => {
       // Something on it was lost, and the caller can be told: both sides begin anew.
       this.#cancel();
-      this.#call.fail({ code: STATUS.UNAVAILABLE, message: LOST_TEXT });
+      this.#call.fail({ code: STATUS.unavailable, message: LOST_TEXT });
     });
     this.#judged = judged;
     const early = this.#early;

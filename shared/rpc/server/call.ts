@@ -1,5 +1,6 @@
 /** One call: what its caller sends, and what its handler answers. */
 import type { Permit } from '../../base/budget.ts';
+import { Backlog } from './backlog.ts';
 import { deflate } from './gzip.ts';
 import type { RequestHeaders } from './headers.ts';
 import type { MessageReader } from './message-reader.ts';
@@ -82,19 +83,10 @@ export interface Carrier {
   readonly resume: (call: Call) => void;
 }
 
-interface Waiting {
-  readonly bytes: Buffer;
-  at: number;
-  readonly onSent: (() => void) | undefined;
-  readonly permit: Permit;
-  next: Waiting | undefined;
-}
-
 /** What a message that waits to be sent costs beyond its bytes. */
 const WAITING_BYTES = 256;
 
-export class Call implements ServedCall {
-  readonly stream: number;
+export class Call extends Backlog implements ServedCall {
   readonly headers: RequestHeaders;
   readonly route: Route;
   deadline: number;
@@ -103,8 +95,7 @@ export class Call implements ServedCall {
   readonly reader: MessageReader;
   listener: CallListener | undefined;
   onCancelled: (() => void) | undefined;
-  /** Bytes that the caller takes now, and that it may send. */
-  sendWindow: number;
+  /** Bytes that the caller may send. */
   receiveWindow: number;
   permit: Permit | undefined;
   /** Of the message that comes next. `throttled`: it waits until the handler is done with an earlier one. */
@@ -116,8 +107,6 @@ export class Call implements ServedCall {
   /** Messages that the handler is at work on. */
   messagesInWork = 0;
   isDelivering = false;
-  /** Since when its client has taken nothing of what waits, as far as anybody has looked. */
-  stalledSince: number | undefined;
   /** Whether the caller has sent everything, and whether all of it was handed on. */
   hasEnded = false;
   isComplete = false;
@@ -132,9 +121,6 @@ export class Call implements ServedCall {
   /** Whether the handler was called. */
   isHandled = false;
   readonly #carrier: Carrier;
-  /** The messages that wait, as a linked list: taking the first of a long array moves all others. */
-  #first: Waiting | undefined;
-  #last: Waiting | undefined;
   /** How the answer is sent. The client of a stream may take its time. */
   form: 'unary' | 'stream' = 'unary';
   /** Of a message that is sent in pieces. */
@@ -149,6 +135,7 @@ export class Call implements ServedCall {
       'stream' | 'headers' | 'route' | 'deadline' | 'began' | 'reader' | 'sendWindow' | 'receiveWindow'
     >,
   ) {
+    super();
     this.#carrier = carrier;
     this.stream = options.stream;
     this.headers = options.headers;
@@ -202,7 +189,7 @@ export class Call implements ServedCall {
   /** Sends bytes as they are, for what is no gRPC. */
   writeBody(bytes: Buffer, onSent?: () => void): void {
     if (!this.isOpen) return;
-    this.#enqueue(bytes, onSent);
+    this.enqueue(bytes, onSent);
     this.#carrier.send(this);
   }
 
@@ -210,26 +197,14 @@ export class Call implements ServedCall {
     return !this.hasWaiting && !this.isGzip && this.#carrier.sendNow(this, message);
   }
 
-  #enqueue(bytes: Buffer, onSent: (() => void) | undefined): void {
-    const waiting = { bytes, at: 0, onSent, permit: this.#carrier.hold(WAITING_BYTES + bytes.length), next: undefined };
-    if (this.#last === undefined) this.#first = waiting;
-    else this.#last.next = waiting;
-    this.#last = waiting;
+  protected override hold(bytes: number): Permit {
+    return this.#carrier.hold(WAITING_BYTES + bytes);
   }
 
-  /** A small message is copied, because it may keep a whole pool of Node alive. A large one may be shared by many calls. */
   #enqueueMessage(message: Buffer, onSent: (() => void) | undefined): void {
     const deflated = this.isGzip ? deflate(message) : undefined;
-    if (deflated !== undefined) return this.#enqueue(framed(deflated, 'compressed'), onSent);
-    if (message.length <= PAYLOAD_BYTES_MAX) return this.#enqueue(framed(message), onSent);
-    this.#enqueue(prefixOf(message.length), undefined);
-    this.#enqueue(message, onSent);
-  }
-
-  #drop(): void {
-    const first = this.#first;
-    this.#first = this.#last = undefined;
-    for (let each = first; each !== undefined; each = each.next) each.permit.release();
+    if (deflated === undefined) this.enqueueMessage(message, onSent);
+    else this.enqueue(framed(deflated, 'compressed'), onSent);
   }
 
   write(message: Buffer, onSent?: () => void): void {
@@ -242,9 +217,9 @@ export class Call implements ServedCall {
 
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
     if (!this.isOpen) return;
-    if (this.#missingBytes === 0) this.#enqueue(prefixOf((this.#missingBytes = length)), undefined);
+    if (this.#missingBytes === 0) this.enqueue(prefixOf((this.#missingBytes = length)), undefined);
     this.#missingBytes -= piece.length;
-    this.#enqueue(Buffer.from(piece.buffer, piece.byteOffset, piece.length), onSent);
+    this.enqueue(Buffer.from(piece.buffer, piece.byteOffset, piece.length), onSent);
     this.#carrier.send(this);
   }
 
@@ -258,7 +233,7 @@ export class Call implements ServedCall {
   fail(status: CallStatus): void {
     // Not everything before the end was sent, so that end is not true any more.
     if (this.hasWaiting) this.#status = undefined;
-    this.#drop();
+    this.drop();
     this.end(status);
   }
 
@@ -274,31 +249,6 @@ export class Call implements ServedCall {
 
   // ── for the connection ───────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** What can be sent next, `most` bytes at most. */
-  part(most: number): { readonly bytes: Buffer; readonly from: number; readonly to: number } | undefined {
-    const first = this.#first;
-    if (first === undefined || most <= 0) return undefined;
-    const from = first.at;
-    return { bytes: first.bytes, from, to: Math.min(first.bytes.length, from + most) };
-  }
-
-  /** So many bytes of it were sent. Returns the function to call if the message is complete. */
-  sent(bytes: number): (() => void) | undefined {
-    const first = this.#first;
-    if (first === undefined) return undefined;
-    first.at += bytes;
-    this.stalledSince = undefined;
-    if (first.at < first.bytes.length) return undefined;
-    this.#first = first.next;
-    if (first.next === undefined) this.#last = undefined;
-    first.permit.release();
-    return first.onSent;
-  }
-
-  get hasWaiting(): boolean {
-    return this.#first !== undefined;
-  }
-
   /** The status to end with, once nothing waits; the call has then ended. */
   finish(): CallStatus | undefined {
     if (this.#state !== 'open' || this.hasWaiting || this.#status === undefined) return undefined;
@@ -310,7 +260,7 @@ export class Call implements ServedCall {
   cancel(): void {
     if (this.#state !== 'open') return;
     this.#state = 'done';
-    this.#drop();
+    this.drop();
     // A request stays in memory until its handler ends the call.
     if (!this.isHandled || this.route.kind === 'stream') this.permit?.release();
     // A handler that has ended the call still waits to hear that it is over.

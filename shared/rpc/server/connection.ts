@@ -7,17 +7,15 @@ import {
   ConnectionError,
   FLAG,
   FRAME,
-  readSettings,
   requireLength,
   requireStream,
   SETTING,
   STREAM_MAX,
-  WINDOW_BYTES,
   WINDOW_BYTES_MAX,
 } from './frames.ts';
 import { Input } from './input.ts';
 import type { Refusal } from './limits.ts';
-import { Output, PREFIX_BYTES } from './output.ts';
+import { Output } from './output.ts';
 import { patienceMs, Pulse } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RequestHub } from './requests.ts';
@@ -48,7 +46,7 @@ export class Connection implements Carrier {
   readonly #headers = new ResponseHeaders();
   readonly #input: Input;
   readonly #output: Output;
-  readonly #sending: Sending;
+  readonly #sending: Sending<Call>;
   readonly #requests: Requests;
   #isReading = false;
   /** Whether `flush` will be called at the end of this tick. */
@@ -88,8 +86,9 @@ export class Connection implements Carrier {
         this.flush();
       },
     });
-    this.#sending = new Sending(this.#output, (call, status) => {
-      this.end(call, status);
+    this.#sending = new Sending(this.#output, this.#headers, (call) => {
+      const status = call.finish();
+      if (status !== undefined) this.end(call, status);
     });
     this.#requests = new Requests({
       carrier: this,
@@ -104,13 +103,11 @@ export class Connection implements Carrier {
     });
     this.#input = this.#listen();
     // At once: some clients begin no call before they have the settings.
-    this.#output.settings([
+    this.#output.greet(limits.connectionWindowBytes, [
       [SETTING.streams, limits.callsPerConnectionMax],
       [SETTING.window, limits.callWindowBytes],
       [SETTING.headerBytes, limits.headerBytesMax],
     ]);
-    if (limits.connectionWindowBytes > WINDOW_BYTES)
-      this.#output.numbers(FRAME.window, 0, 0, limits.connectionWindowBytes - WINDOW_BYTES);
     this.flush();
   }
 
@@ -187,10 +184,9 @@ export class Connection implements Carrier {
   // ── for the calls ────────────────────────────────────────────────────────────────────────────────────────────────────
 
   sendNow(call: Call, message: Buffer): boolean {
-    const bytes = PREFIX_BYTES + message.length;
-    if (!this.#sending.takes(call, bytes)) return false;
+    if (!this.#sending.takes(call, message)) return false;
     this.start(call);
-    this.#sending.whole(call, message, bytes);
+    this.#sending.whole(call, message);
     this.#soon();
     return true;
   }
@@ -248,7 +244,7 @@ export class Connection implements Carrier {
       0,
       call.stream,
       call.isHttp
-        ? this.#headers.http(fields)
+        ? this.#headers.literal(fields)
         : this.#headers.start(call.isGzip ? [...fields, ['grpc-encoding', 'gzip']] : fields),
     );
     this.#soon();
@@ -261,8 +257,7 @@ export class Connection implements Carrier {
       case FRAME.data:
         return this.#requests.onData(flags, stream, bytes, from, to);
       case FRAME.window:
-        requireLength(to - from === 4);
-        return this.#onWindow(stream, bytes.readUInt32BE(from) & WINDOW_BYTES_MAX);
+        return this.#onWindow(stream, bytes.subarray(from, to));
       case FRAME.reset:
         requireLength(to - from === 4);
         if (stream === 0 || stream > this.#requests.lastStream)
@@ -270,10 +265,9 @@ export class Connection implements Carrier {
         return this.#onReset(stream);
       case FRAME.settings:
         requireStream(stream === 0);
-        return this.#onSettings(flags, bytes.subarray(from, to));
+        return this.#sending.onSettings(flags, bytes.subarray(from, to), this.calls.values());
       case FRAME.ping:
         requireStream(stream === 0);
-        requireLength(to - from === 8);
         return this.#onPing(flags, bytes.subarray(from, to));
       case FRAME.push:
         throw new ConnectionError(CODE.protocol, 'a client cannot push');
@@ -290,17 +284,12 @@ export class Connection implements Carrier {
     }
   }
 
-  #onWindow(stream: number, bytes: number): void {
-    if (stream === 0) {
-      if (bytes === 0) throw new ConnectionError(CODE.protocol, 'a window grows by nothing');
-      this.#sending.grant(bytes);
-      return;
-    }
-    if (stream > this.#requests.lastStream) throw new ConnectionError(CODE.protocol, 'a window of no call');
+  #onWindow(stream: number, payload: Buffer): void {
     const call = this.calls.get(stream);
-    if (call === undefined) return;
-    if (bytes > 0 && this.#sending.grantCall(call, bytes)) return;
-    this.#requests.reset(stream, bytes === 0 ? CODE.protocol : CODE.flowControl);
+    const isRight = this.#sending.onWindow(stream, call, payload);
+    if (stream > this.#requests.lastStream) throw new ConnectionError(CODE.protocol, 'a window of no call');
+    if (isRight || call === undefined) return;
+    this.#requests.reset(stream, call.sendWindow > WINDOW_BYTES_MAX ? CODE.flowControl : CODE.protocol);
     this.#requests.cancel(call);
   }
 
@@ -309,21 +298,9 @@ export class Connection implements Carrier {
     if (call !== undefined) this.#requests.cancel(call);
   }
 
-  #onSettings(flags: number, payload: Buffer): void {
-    if ((flags & FLAG.ack) !== 0) return requireLength(payload.length === 0);
-    requireLength(payload.length % 6 === 0);
-    // Before anything that the new values let out.
-    this.#output.frame(FRAME.settings, FLAG.ack, 0, []);
-    const { tableBytes, window } = readSettings(payload);
-    for (const bytes of tableBytes) this.#headers.limit(bytes);
-    // Once, however often it was given: it concerns every call.
-    if (window !== undefined) this.#sending.setCallWindow(window, this.calls.values());
-  }
-
   #onPing(flags: number, payload: Buffer): void {
-    if ((flags & FLAG.ack) === 0) {
-      this.#output.frame(FRAME.ping, FLAG.ack, 0, payload);
-    } else if (this.#state === 'warned' && payload[0] === WARNING) this.#retire();
+    this.#output.answerPing(flags, payload);
+    if ((flags & FLAG.ack) !== 0 && this.#state === 'warned' && payload[0] === WARNING) this.#retire();
   }
 
   // ── time, and the end ────────────────────────────────────────────────────────────────────────────────────────────────

@@ -23,11 +23,13 @@ interface Block {
 export class FrameReader {
   readonly #listener: FrameListener;
   #rest: Buffer = NOTHING;
-  #hasPreface = false;
+  #hasPreface: boolean;
   /** Header frames whose block goes on. */
   #block: Block | undefined;
 
-  constructor(listener: FrameListener) {
+  constructor(listener: FrameListener, way: 'from a client' | 'from a server' = 'from a client') {
+    // Only a client sends one.
+    this.#hasPreface = way === 'from a server';
     this.#listener = listener;
   }
 
@@ -53,7 +55,7 @@ export class FrameReader {
     }
     for (let next = this.#readFrame(bytes, at); next > at; next = this.#readFrame(bytes, at)) {
       at = next;
-      if (at === bytes.length || performance.now() < until) continue;
+      if (at === bytes.length || until === Infinity || performance.now() < until) continue;
       this.#rest = bytes.subarray(at);
       return false;
     }

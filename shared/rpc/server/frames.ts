@@ -71,8 +71,16 @@ export function requireStream(isRight: boolean): void {
   if (!isRight) throw new ConnectionError(CODE.protocol, 'a frame belongs to the wrong stream');
 }
 
-/** The settings of a caller that concern us: each size of its header table in order, and its last window. Throws if a value is illegal. */
-export function readSettings(payload: Buffer): { tableBytes: number[]; window: number | undefined } {
+interface Settings {
+  /** Each size of the header table, in order. */
+  readonly tableBytes: number[];
+  readonly window: number | undefined;
+  readonly streams: number | undefined;
+}
+
+/** The settings of a peer that concern us. Throws if a value is illegal. */
+export function readSettings(payload: Buffer): Settings {
+  let streams: number | undefined;
   const tableBytes: number[] = [];
   let window: number | undefined;
   for (let at = 0; at < payload.length; at += 6) {
@@ -80,6 +88,9 @@ export function readSettings(payload: Buffer): { tableBytes: number[]; window: n
     switch (payload.readUInt16BE(at)) {
       case SETTING.tableBytes:
         tableBytes.push(value);
+        break;
+      case SETTING.streams:
+        streams = value;
         break;
       case SETTING.push:
         if (value > 1) throw new ConnectionError(CODE.protocol, `the setting for pushes is ${value}`);
@@ -93,5 +104,5 @@ export function readSettings(payload: Buffer): { tableBytes: number[]; window: n
           throw new ConnectionError(CODE.protocol, `frames have ${value} bytes`);
     }
   }
-  return { tableBytes, window };
+  return { tableBytes, window, streams };
 }

@@ -82,7 +82,7 @@ export function boundHandshakes(server: Server): void {
 }
 
 /** Undefined if the socket has no descriptor from which to read. */
-export function handleOf(socket: TLSSocket): Handle | undefined {
+function handleOf(socket: TLSSocket): Handle | undefined {
   const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
   return handle !== null && handle.fd >= 0 ? handle : undefined;
 }

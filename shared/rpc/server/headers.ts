@@ -12,6 +12,7 @@ export const KIND = {
   /** No request may have it (RFC 9113, section 8.2). */
   forbidden: 7,
   scheme: 8,
+  status: 9,
 } as const;
 export type Kind = (typeof KIND)[keyof typeof KIND];
 
@@ -19,6 +20,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map<string, Kind>([
   [':path', KIND.path],
   [':method', KIND.method],
   [':scheme', KIND.scheme],
+  [':status', KIND.status],
   [':authority', KIND.authority],
   ['content-type', KIND.contentType],
   ['grpc-timeout', KIND.timeout],
@@ -87,6 +89,8 @@ export class RequestHeaders {
   path = '';
   method = '';
   scheme = '';
+  /** Of an answer, whose fields are read in the same way. */
+  status = '';
   /** The address that the caller dialled. */
   authority = '';
   contentType = '';
@@ -155,6 +159,10 @@ export class RequestHeaders {
         return;
       case KIND.encoding:
         this.encoding = value;
+        return;
+      case KIND.status:
+        this.status = value;
+        this.fault = 'malformed';
         return;
       case KIND.forbidden:
         this.fault = 'malformed';

@@ -1,6 +1,6 @@
 /** What leaves on one connection: frames gather in a buffer, and all of one tick leave with one write. */
 import type { Socket } from 'node:net';
-import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX } from './frames.ts';
+import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, requireLength, WINDOW_BYTES } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
 import type { ServerLimits } from './limits.ts';
 import type { Permit } from '../../base/budget.ts';
@@ -14,9 +14,9 @@ export const PREFIX_BYTES = 5;
 
 export interface OutputPorts {
   readonly limits: Pick<ServerLimits, 'queueBytesMax'>;
-  /** Counts bytes that wait in the socket. */
-  readonly hold: (bytes: number) => Permit;
-  readonly isMemoryFull: () => boolean;
+  /** Counts bytes that wait in the socket. Default: only `limits` bounds them. */
+  readonly hold?: (bytes: number) => Permit;
+  readonly isMemoryFull?: () => boolean;
   /** Nothing waits in the socket any more. */
   readonly onEmpty: () => void;
 }
@@ -44,7 +44,7 @@ export class Output {
   get isFull(): boolean {
     const { writableLength } = this.#socket;
     if (writableLength + this.#at > this.#ports.limits.queueBytesMax) return true;
-    return writableLength > 0 && this.#ports.isMemoryFull();
+    return writableLength > 0 && this.#ports.isMemoryFull?.() === true;
   }
 
   /** A frame with a few bytes of payload. */
@@ -71,17 +71,25 @@ export class Output {
     for (const each of numbers) this.#uint32(each);
   }
 
-  settings(settings: readonly (readonly [key: number, value: number])[]): void {
+  /** The first frames of a connection: the settings, and what the peer may send on it. */
+  greet(windowBytes: number, settings: readonly (readonly [key: number, value: number])[]): void {
     const buffer = this.#begin(6 * settings.length, FRAME.settings, 0, 0);
     for (const [key, value] of settings) {
       buffer[this.#at++] = 0;
       buffer[this.#at++] = key;
       this.#uint32(value);
     }
+    if (windowBytes > WINDOW_BYTES) this.numbers(FRAME.window, 0, 0, windowBytes - WINDOW_BYTES);
   }
 
   ping(byte: number): void {
     this.frame(FRAME.ping, 0, 0, new Array<number>(8).fill(byte));
+  }
+
+  /** For each ping that comes, answers included. */
+  answerPing(flags: number, payload: Buffer): void {
+    requireLength(payload.length === 8);
+    if ((flags & FLAG.ack) === 0) this.frame(FRAME.ping, FLAG.ack, 0, payload);
   }
 
   reset(stream: number, code: ErrorCode): void {
@@ -128,7 +136,7 @@ export class Output {
   #count(): void {
     const bytes = this.#socket.destroyed ? 0 : this.#socket.writableLength;
     const before = this.#permit;
-    this.#permit = bytes === 0 ? undefined : this.#ports.hold(bytes);
+    this.#permit = bytes === 0 ? undefined : this.#ports.hold?.(bytes);
     before?.release();
   }
 
@@ -155,6 +163,13 @@ export class Output {
     buffer[at++] = value;
     this.#at = at;
   }
+}
+
+const RESOLVED = Promise.resolve();
+
+/** Calls back in a microtask. `queueMicrotask` would make an asynchronous resource for each. */
+export function soon(callback: () => void): void {
+  void RESOLVED.then(callback);
 }
 
 /** A message with its prefix, in memory of its own: it may wait for long, and would keep a whole pool of Node alive. */

@@ -21,9 +21,11 @@ export function patienceMs(usualMs: number, isMemoryFull: boolean, { tickMs }: T
   return isMemoryFull ? tickMs / 2 : usualMs;
 }
 
+type Keepalive = Pick<ServerLimits, 'keepaliveMs' | 'keepaliveAnswerMsMax'>;
+
 export class Pulse {
   readonly #socket: Socket;
-  readonly #limits: ServerLimits;
+  readonly #limits: Keepalive;
   #bytesRead = 0;
   #heardAt: number;
   /** When it was asked whether it is there; undefined once anything came. */
@@ -34,7 +36,7 @@ export class Pulse {
   #hadWaiting = false;
   #takenAt: number;
 
-  constructor(socket: Socket, limits: ServerLimits, now: number) {
+  constructor(socket: Socket, limits: Keepalive, now: number) {
     this.#socket = socket;
     this.#limits = limits;
     this.#heardAt = now;

@@ -12,7 +12,7 @@ import type { RequestHeaders } from './headers.ts';
 import { HeaderDecoder } from './hpack.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
 import { MessageReader } from './message-reader.ts';
-import { prefixOf } from './output.ts';
+import { PREFIX_BYTES, prefixOf } from './output.ts';
 import type { Output } from './output.ts';
 import { RecentStreams } from './recent-streams.ts';
 import { STATUS } from './response-headers.ts';
@@ -42,7 +42,7 @@ export interface RequestPorts {
   readonly carrier: Carrier;
   readonly hub: RequestHub;
   readonly output: Output;
-  readonly sending: Sending;
+  readonly sending: Sending<Call>;
   /** Calls `deliver` soon, from the scheduler. */
   readonly deliverLater: (call: Call) => void;
   /** A call is over. */
@@ -175,10 +175,11 @@ export class Requests {
     if (hasEnded) call.hasEnded = true;
     if (call.isOpen && end > start) {
       // What is no gRPC has no messages, so each piece of its body passes for one.
-      if (call.isHttp) call.reader.push(prefixOf(end - start));
-      call.reader.push(bytes.subarray(start, end));
+      if (call.isHttp) call.reader.push(prefixOf(end - start), 0, PREFIX_BYTES);
+      call.reader.push(bytes, start, end);
     }
     this.deliver(call);
+    call.reader.keep();
   }
 
   reset(stream: number, code: ErrorCode): void {

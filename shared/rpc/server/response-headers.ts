@@ -13,6 +13,7 @@ export interface CallStatus {
 
 /** The codes that this server gives by itself. */
 export const STATUS = {
+  cancelled: 1,
   deadlineExceeded: 4,
   resourceExhausted: 8,
   unimplemented: 12,
@@ -23,9 +24,9 @@ export const STATUS = {
 export const OK: CallStatus = { code: 0, message: '' };
 
 /** `:status: 200`, from the constant table. */
-const SUCCESS = 0x88;
+const SUCCESS = '\x88';
 /** A table of no bytes. */
-const NO_TABLE = 0x20;
+const NO_TABLE = '\x20';
 const TABLE_BYTES = 4_096;
 const STATIC_COUNT = 61;
 /** Bytes of a message in a status: clients in C refuse more than 16 KiB of trailers, and then hear of no status at all. */
@@ -52,10 +53,10 @@ export class ResponseHeaders {
 
   /** The block before the first message. */
   start(fields: Fields): readonly number[] | Buffer {
-    if (fields.length > 0) return this.#block([SUCCESS], field(CONTENT_TYPE), ...fields.map((each) => field(each)));
-    if (this.#contentType > 0 && this.#hasTable) return [SUCCESS, this.#index(this.#contentType)];
+    if (fields.length > 0) return this.#block(SUCCESS, field(CONTENT_TYPE), ...fields.map((each) => field(each)));
+    if (this.#contentType > 0 && this.#hasTable) return [SUCCESS.charCodeAt(0), this.#index(this.#contentType)];
     if (this.#hasTable) this.#contentType = ++this.#kept;
-    return this.#block([SUCCESS], field(CONTENT_TYPE, this.#hasTable));
+    return this.#block(SUCCESS, field(CONTENT_TYPE, this.#hasTable));
   }
 
   /** The block after the last message. `isFirst`: there was no message, and no block before this one. */
@@ -65,11 +66,11 @@ export class ResponseHeaders {
     const parts = [field(['grpc-status', String(code)])];
     if (message !== '') parts.push(field(['grpc-message', percentEncoded(message)]));
     for (const each of fields ?? []) parts.push(field(each));
-    return isFirst ? this.#block([SUCCESS], field(CONTENT_TYPE), ...parts) : this.#block(...parts);
+    return isFirst ? this.#block(SUCCESS, field(CONTENT_TYPE), ...parts) : this.#block(...parts);
   }
 
-  /** The block of an answer to what is no gRPC. Its first field is `:status`. */
-  http(fields: Fields): Buffer {
+  /** A block with just these fields: of an answer to what is no gRPC, or of a request. */
+  literal(fields: Fields): Buffer {
     return this.#block(...fields.map((each) => field(each)));
   }
 
@@ -83,30 +84,26 @@ export class ResponseHeaders {
     return 0x80 | (STATIC_COUNT + 1 + this.#kept - kept);
   }
 
-  #block(...parts: readonly (readonly number[] | Buffer)[]): Buffer {
-    const size = this.#saysSize ? [[NO_TABLE]] : [];
+  /** Each character of the parts is a byte. */
+  #block(...parts: readonly string[]): Buffer {
+    const size = this.#saysSize ? NO_TABLE : '';
     this.#saysSize = false;
-    return Buffer.concat([...size, ...parts].map((part) => (Buffer.isBuffer(part) ? part : Buffer.from(part))));
+    return Buffer.from(size + parts.join(''), 'latin1');
   }
 }
 
 /** A field as text, kept in the peer's table or not (RFC 7541, section 6.2). */
-function field([name, value]: readonly [string, string], isKept = false): Buffer {
-  return Buffer.concat([Buffer.from([isKept ? 0x40 : 0]), text(name), text(value)]);
-}
-
-function text(value: string): Buffer {
-  const bytes = Buffer.from(value, 'latin1');
-  return Buffer.concat([Buffer.from(integer(bytes.length)), bytes]);
+function field([name, value]: readonly [string, string], isKept = false): string {
+  return (isKept ? '\x40' : '\0') + integer(name.length) + name + integer(value.length) + value;
 }
 
 /** An integer whose first byte has seven bits for it (section 5.1). */
-function integer(value: number): number[] {
-  if (value < 0x7f) return [value];
+function integer(value: number): string {
+  if (value < 0x7f) return String.fromCharCode(value);
   const out = [0x7f];
   let rest = value - 0x7f;
   for (; rest >= 0x80; rest >>= 7) out.push((rest & 0x7f) | 0x80);
-  return [...out, rest];
+  return String.fromCharCode(...out, rest);
 }
 
 /** Printable ASCII characters but for the percent sign stay as they are; the rest is UTF-8 in hex digits. */

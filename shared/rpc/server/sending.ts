@@ -1,12 +1,17 @@
 /** What waits to be sent on one connection, within the windows that the peer grants (RFC 9113, section 5.2). Calls are served round robin. */
-import type { Call } from './call.ts';
-import { CODE, ConnectionError, PAYLOAD_BYTES_MAX, WINDOW_BYTES, WINDOW_BYTES_MAX } from './frames.ts';
+import type { Backlog } from './backlog.ts';
+import { CODE, ConnectionError, FLAG, FRAME, PAYLOAD_BYTES_MAX, WINDOW_BYTES, WINDOW_BYTES_MAX } from './frames.ts';
+import { readSettings, requireLength } from './frames.ts';
+import { PREFIX_BYTES } from './output.ts';
 import type { Output } from './output.ts';
-import type { CallStatus } from './response-headers.ts';
+import type { ResponseHeaders } from './response-headers.ts';
 
-export class Sending {
+export class Sending<Call extends Backlog> {
+  /** How many calls the peer takes at a time. */
+  callsMax = Infinity;
   readonly #output: Output;
-  readonly #onEnd: (call: Call, status: CallStatus) => void;
+  readonly #headers: ResponseHeaders;
+  readonly #onSent: (call: Call) => void;
   /** Bytes that the peer takes on this connection, and on a new call. */
   #window = WINDOW_BYTES;
   #callWindow = WINDOW_BYTES;
@@ -17,10 +22,11 @@ export class Sending {
   #isPumping = false;
   #wasGranted = false;
 
-  /** `onEnd`: everything of a call is sent, and it ends with this status. */
-  constructor(output: Output, onEnd: (call: Call, status: CallStatus) => void) {
+  /** `onSent`: nothing of a call waits, so it may end. */
+  constructor(output: Output, headers: ResponseHeaders, onSent: (call: Call) => void) {
     this.#output = output;
-    this.#onEnd = onEnd;
+    this.#headers = headers;
+    this.#onSent = onSent;
   }
 
   get callWindow(): number {
@@ -34,13 +40,15 @@ export class Sending {
     return wasGranted;
   }
 
-  /** Whether a message with so many bytes can be sent at once. */
-  takes(call: Call, bytes: number): boolean {
+  /** Whether a message can be sent at once. */
+  takes(call: Call, message: Buffer): boolean {
+    const bytes = PREFIX_BYTES + message.length;
     return bytes <= PAYLOAD_BYTES_MAX && bytes <= this.#window && bytes <= call.sendWindow && !this.#output.isFull;
   }
 
   /** Sends a message that `takes` allows. */
-  whole(call: Call, message: Buffer, bytes: number): void {
+  whole(call: Call, message: Buffer): void {
+    const bytes = PREFIX_BYTES + message.length;
     this.#output.message(call.stream, message);
     this.#window -= bytes;
     call.sendWindow -= bytes;
@@ -73,11 +81,7 @@ export class Sending {
   }
 
   #next(call: Call): void {
-    if (!call.hasWaiting) {
-      const status = call.finish();
-      if (status !== undefined) this.#onEnd(call, status);
-      return;
-    }
+    if (!call.hasWaiting) return this.#onSent(call);
     if (this.#window <= 0) {
       this.#blocked.add(call);
       return;
@@ -93,8 +97,30 @@ export class Sending {
     call.sent(to - from)?.();
   }
 
-  /** The peer takes more on the connection. */
-  grant(bytes: number): void {
+  /** The peer takes more on the connection, or of a call, which may be over. False if it breaks the protocol for that call. */
+  onWindow(stream: number, call: Call | undefined, payload: Buffer): boolean {
+    requireLength(payload.length === 4);
+    const bytes = payload.readUInt32BE(0) & WINDOW_BYTES_MAX;
+    if (stream !== 0) return call === undefined || (bytes > 0 && this.#grantCall(call, bytes));
+    if (bytes === 0) throw new ConnectionError(CODE.protocol, 'a window grows by nothing');
+    this.#grant(bytes);
+    return true;
+  }
+
+  /** Takes and acknowledges the settings of the peer. `calls`: all that are open. */
+  onSettings(flags: number, payload: Buffer, calls: Iterable<Call>): void {
+    if ((flags & FLAG.ack) !== 0) return requireLength(payload.length === 0);
+    requireLength(payload.length % 6 === 0);
+    // Before anything that the new values let out.
+    this.#output.frame(FRAME.settings, FLAG.ack, 0, []);
+    const { tableBytes, window, streams = this.callsMax } = readSettings(payload);
+    this.callsMax = streams;
+    for (const bytes of tableBytes) this.#headers.limit(bytes);
+    // Once, however often it was given: it concerns every call.
+    if (window !== undefined) this.#setCallWindow(window, calls);
+  }
+
+  #grant(bytes: number): void {
     this.#window += bytes;
     this.#wasGranted = true;
     if (this.#window > WINDOW_BYTES_MAX)
@@ -108,7 +134,7 @@ export class Sending {
   }
 
   /** The peer takes more of one call. Returns false if that is more than any window may be. */
-  grantCall(call: Call, bytes: number): boolean {
+  #grantCall(call: Call, bytes: number): boolean {
     call.sendWindow += bytes;
     if (call.sendWindow > WINDOW_BYTES_MAX) return false;
     this.add(call);
@@ -116,7 +142,7 @@ export class Sending {
   }
 
   /** The peer changes the window of all calls, open ones too: they may come below zero. */
-  setCallWindow(bytes: number, calls: Iterable<Call>): void {
+  #setCallWindow(bytes: number, calls: Iterable<Call>): void {
     const more = bytes - this.#callWindow;
     this.#callWindow = bytes;
     for (const call of calls) {

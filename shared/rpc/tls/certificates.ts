@@ -7,13 +7,12 @@ import { readFileSync } from 'node:fs';
 import fs from 'node:fs/promises';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
-import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { isShortage } from '../../base/disk.ts';
 import { canSignInTls13, countDamaged, endOfChain, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
-import { RenewedCredentials } from './credentials.ts';
 import { serialsInCrl } from './crl.ts';
 import { callerContext, shakeHands } from './handshake.ts';
+import type { Secure } from './handshake.ts';
 import { isRevoked, revokedIn, serialLine, shownOf, soundLines } from './revoked.ts';
 import type { Shown } from './revoked.ts';
 import { faultInHandshake, TOO_SLOW } from './trial.ts';
@@ -197,8 +196,8 @@ export class Certificates {
    * For channels to servers whose certificates `check` takes: it returns what is wrong with others. Each new connection uses the files as
    * they are then.
    */
-  credentials(check: (certificate: PeerCertificate) => Error | undefined): ChannelCredentials {
-    return new RenewedCredentials(async (socket, servername) => {
+  secure(check: (certificate: PeerCertificate) => Error | undefined): Secure {
+    return async (socket, servername) => {
       const secured = await shakeHands(socket, {
         secureContext: (this.#context ??= callerContext(tlsOf(this.#loaded))),
         servername,
@@ -207,7 +206,7 @@ export class Certificates {
       if (this.admits(secured)) return secured;
       secured.destroy();
       throw new Error('the certificate of the other side is revoked (see the file of tls.ca)');
-    });
+    };
   }
 
   close(): void {

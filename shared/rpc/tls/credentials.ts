@@ -2,11 +2,8 @@
  * Credentials that make each connection with the current certificates. The certificate providers of grpc-js do that too, but take no version
  * of TLS, and give nobody the socket before the handshake has ended.
  */
-import type { Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
 import { CallCredentials, ChannelCredentials, experimental } from '@grpc/grpc-js';
-
-type Secure = (socket: Socket, servername: string) => Promise<TLSSocket>;
+import type { Secure } from './handshake.ts';
 
 export class RenewedCredentials extends ChannelCredentials {
   readonly #secure: Secure;

@@ -3,6 +3,9 @@ import type { Socket } from 'node:net';
 import { connect, createSecureContext, TLSSocket } from 'node:tls';
 import type { ConnectionOptions, DetailedPeerCertificate, SecureContext, SecureContextOptions } from 'node:tls';
 
+/** Makes a connection with TLS of an open one. Rejects if the other side is not the right one. */
+export type Secure = (socket: Socket, servername: string) => Promise<TLSSocket>;
+
 /** For `shakeHands`. Making one parses all certificates, so keep it for all connections with the same certificates. */
 export function callerContext(options: SecureContextOptions): SecureContext {
   return createSecureContext({ ...options, minVersion: 'TLSv1.3' });

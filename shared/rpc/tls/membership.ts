@@ -16,8 +16,7 @@ import type { SecuredPages } from '../admin.ts';
 import { hostPortText } from '../../process/config/values.ts';
 import type { HostPort } from '../../process/config/values.ts';
 import type { CallHead } from '../guard.ts';
-import type { ConnectOptions } from '../connection.ts';
-import type { Membership, MemberRole, ServedPort } from '../membership.ts';
+import type { Membership, MemberRole, ServedPort, Towards } from '../membership.ts';
 import { Certificates } from './certificates.ts';
 import { warnOfExpiry } from './chain.ts';
 import { Identities, isMember } from './identity.ts';
@@ -103,9 +102,9 @@ export class TlsMembership implements Membership {
       );
   }
 
-  towards(role: MemberRole, id: number | undefined): Pick<ConnectOptions, 'secured'> {
-    const credentials = this.certificates.credentials((certificate) => this.#checkMember(certificate, role, id));
-    return { secured: { credentials: () => credentials, portOffset: MEMBERS_PORT, readsAhead: true } };
+  towards(role: MemberRole, id: number | undefined): Towards {
+    const secure = this.certificates.secure((certificate) => this.#checkMember(certificate, role, id));
+    return { secure, portOffset: MEMBERS_PORT };
   }
 
   ports(listen: HostPort): readonly ServedPort[] {

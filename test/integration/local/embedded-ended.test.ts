@@ -1,9 +1,6 @@
 /** A member that ends inside a process that goes on leaves nothing that keeps this process alive. */
-import { Metadata } from '@grpc/grpc-js';
-import type { InterceptorOptions } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { RunClock } from '../../../services/local/embedded/run-clock.ts';
-import type { GrpcCall } from '../../../shared/rpc/faults/client-call.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -21,16 +18,15 @@ test('its timers keep the process alive until it has ended, and not afterwards',
 
 test.each([
   ['heal', 'started'],
-  ['stop', 'cancelled'],
+  ['stop', 'ended'],
 ] as const)('at %s, a call that a delay holds is %s', (end, fate) => {
   const self = { cluster: 'c', configuration: 'a', role: 'learner', id: 1, incarnation: undefined } as const;
   const faults = new Faults({ on: true, self, log: silentLog, clock: new ManualClock() });
   const action = { kind: 'delay', ms: 1_000, jitterMs: 0 } as const;
   faults.add({ id: 'slow', action, peers: [{ role: 'acceptor', id: 1 }], direction: 'out', forMs: 0 });
   const seen: string[] = [];
-  const next = { start: () => seen.push('started'), cancelWithStatus: () => seen.push('cancelled') };
-  const [intercept] = faults.towards('acceptor', 1).interceptors ?? [];
-  intercept?.({} as InterceptorOptions, () => next as unknown as GrpcCall).start(new Metadata(), {});
+  const begin = faults.towards('acceptor', 1).around?.(() => (seen.push('started'), undefined as never));
+  begin?.({ onHeaders: () => undefined, onMessage: () => undefined, onEnd: () => seen.push('ended') });
   expect(seen).toEqual([]);
   faults[end]();
   expect(seen).toEqual([fate]);

@@ -13,7 +13,7 @@ import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import { Connection } from '../../../shared/rpc/connection.ts';
+import { Channel } from '../../../shared/rpc/link/channel.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
@@ -57,7 +57,7 @@ afterEach(async () => {
 test('the entry of a slot that is chosen, and that the learner did not hear of yet, is waited for', async () => {
   for (const acceptor of cluster.acceptors) acceptor.losesVotes = true;
   cluster.vote('x', 0, [open()]);
-  const asking = jest.spyOn(Connection.prototype, 'unary');
+  const asking = jest.spyOn(Channel.prototype, 'unary');
   let event: ProposerEvent | undefined;
   // A learner has two seconds for its answer. Only a read that ran out of time is repeated.
   for (let isLate = true; isLate;) {
@@ -81,7 +81,7 @@ test('the entry of a slot that nobody voted for is not there', async () => {
 });
 
 test('a session table that did not come in time gets twice as long: every attempt costs the learner the same work', async () => {
-  const asking = jest.spyOn(Connection.prototype, 'serverStream');
+  const asking = jest.spyOn(Channel.prototype, 'serverStream');
   const timeouts = (): unknown[] => asking.mock.calls.map(([, , call]) => call?.timeoutMs);
   // The learner waits for this slot as long as it may.
   await until(() => {
@@ -93,7 +93,7 @@ test('a session table that did not come in time gets twice as long: every attemp
 });
 
 test('a session table that was refused for want of space is not asked for again at once', async () => {
-  const asking = jest.spyOn(Connection.prototype, 'serverStream').mockImplementation(() => {
+  const asking = jest.spyOn(Channel.prototype, 'serverStream').mockImplementation(() => {
     throw new SynodError('RESOURCE_EXHAUSTED', 'the disk is nearly full');
   });
   const now = jest.spyOn(realClock, 'now').mockReturnValue(0);
@@ -123,7 +123,7 @@ test('a session table that is not at the slot that its learner names is not used
 });
 
 test('a slot is read once for all who ask, and only so many at a time as fit into the memory', async () => {
-  const asking = jest.spyOn(Connection.prototype, 'unary');
+  const asking = jest.spyOn(Channel.prototype, 'unary');
   const asked = (): unknown[] => asking.mock.calls.flatMap(([, request]) => (request as { log?: string }).log ?? []);
   for (let i = 0; i < 100; i++) links.readSlot(`a${i % 25}`, 0);
   expect(asked()).toHaveLength(20);

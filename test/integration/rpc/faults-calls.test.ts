@@ -7,10 +7,9 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { SynodError } from '../../../shared/base/errors.ts';
 import { faults as ask } from '../../../shared/client/faults.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
-import { connect } from '../../../shared/rpc/connection.ts';
-import type { Connection } from '../../../shared/rpc/connection.ts';
+import { Channel } from '../../../shared/rpc/link/channel.ts';
 import { service } from '../../../shared/rpc/methods.ts';
-import { PersistentStream } from '../../../shared/rpc/persistent-stream.ts';
+import { PersistentStream } from '../../../shared/rpc/link/persistent-stream.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 import type { RunningServer } from '../../../shared/rpc/serve.ts';
 import type { FaultAction, FaultDirection, FaultPeer } from '../../../shared/wire/codec/fault.ts';
@@ -42,7 +41,7 @@ const DEFINITION = {
 let caller: Faults;
 let answerer: Faults;
 let server: RunningServer;
-let connection: Connection;
+let connection: Channel;
 /** What the one who answers heard. */
 let asked: number;
 let ended: number;
@@ -90,9 +89,9 @@ afterEach(async () => {
   await server.close(0);
 });
 
-function connectBy(faults: Faults): Connection {
+function connectBy(faults: Faults): Channel {
   const fromStatus = (status: Parameters<typeof errorOf>[0]): SynodError => errorOf(status).error;
-  return connect(server.address, { fromStatus, silenceMsMax: 600_000, ...faults.towards('proposer', 2) });
+  return new Channel(server.address, { fromStatus, silenceMsMax: 600_000, ...faults.towards('proposer', 2) });
 }
 
 type Side = 'the caller' | 'the one who answers';

@@ -12,10 +12,11 @@ import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { connect } from '../../../shared/rpc/connection.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
+import { Channel } from '../../../shared/rpc/link/channel.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import type { Handlers, Method } from '../../../shared/rpc/methods.ts';
-import { PersistentStream } from '../../../shared/rpc/persistent-stream.ts';
+import { PersistentStream } from '../../../shared/rpc/link/persistent-stream.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 import type { RunningServer, ServeOptions } from '../../../shared/rpc/serve.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
@@ -419,12 +420,14 @@ describe('a persistent stream', () => {
   }
 
   function open(
-    connection: Connection,
+    { address }: { readonly address: string },
     more: Partial<{ queueBytesMax: number; onOverflow: () => void; clock: Clock }> = {},
   ): {
     stream: PersistentStream<string, Say, Say>;
     seen: Seen;
   } {
+    const connection = new Channel(address);
+    cleanups.push(() => connection.close());
     const seen: Seen = { up: 0, down: [], got: [] };
     const stream = new PersistentStream<string, Say, Say>({
       connection,
@@ -447,7 +450,7 @@ describe('a persistent stream', () => {
   }
 
   test('says hello, is up with the headers of its peer, and sends a burst as one frame', async () => {
-    const { stream, seen } = open(to(await start()));
+    const { stream, seen } = open(await start());
     expect(stream.send('too early')).toBe(false);
     await until(() => stream.up && seen.got.length === 1);
     for (const word of ['a', 'b', 'c']) expect(stream.send(word)).toBe(true);
@@ -458,7 +461,7 @@ describe('a persistent stream', () => {
   test('reports a refused connection as refused, and comes up when the peer is there', async () => {
     const first = await start();
     await first.close(0);
-    const { stream, seen } = open(to(first));
+    const { stream, seen } = open(first);
     await until(() => seen.down.some(({ refused }) => refused));
     expect(stream.up).toBe(false);
     await start({}, { address: first.address });
@@ -468,7 +471,7 @@ describe('a persistent stream', () => {
 
   test('reopens after its peer is gone and back, with a new hello', async () => {
     const first = await start();
-    const { stream, seen } = open(to(first));
+    const { stream, seen } = open(first);
     await until(() => stream.up);
     await first.close(0);
     await until(() => seen.down.some(({ refused }) => refused));
@@ -481,7 +484,6 @@ describe('a persistent stream', () => {
   });
 
   test('gives up a process that took the connection and never said anything, and finds the next one there', async () => {
-    // grpc-js waits for such a process as long as it lives.
     const taken: Socket[] = [];
     const mute = createServer((socket) => taken.push(socket));
     await new Promise<void>((done) => mute.listen(0, '127.0.0.1', done));
@@ -490,7 +492,7 @@ describe('a persistent stream', () => {
       for (const socket of taken) socket.destroy();
     });
     const clock = new ManualClock();
-    const { stream, seen } = open(to({ address }), { clock });
+    const { stream, seen } = open({ address }, { clock });
     await until(() => taken.length === 1);
     // What it took stays open.
     mute.close();
@@ -511,7 +513,7 @@ describe('a persistent stream', () => {
         throw new SynodError('FAILED_PRECONDITION', 'another configuration');
       },
     });
-    const { seen } = open(to(server));
+    const { seen } = open(server);
     await until(() => seen.down.length >= 4);
     // The negative control: without growing waits there would be hundreds of tries in the time that four take.
     expect(tries).toBeLessThan(8);
@@ -534,7 +536,7 @@ describe('a persistent stream', () => {
       },
     });
     let overflows = 0;
-    const { stream, seen } = open(to(server), { queueBytesMax: 2_000_000, onOverflow: () => overflows++ });
+    const { stream, seen } = open(server, { queueBytesMax: 2_000_000, onOverflow: () => overflows++ });
     await until(() => seen.got.length === 1);
     const big = 'x'.repeat(100_000);
     // On a machine that stalls, the stream can also break before its queue is full.

@@ -1,7 +1,5 @@
 /** Goal: whether a call may have had an effect is read off the words of grpc-js. Method: statuses as it gives them. */
 import { expect, test } from '@jest/globals';
-import { credentials, status } from '@grpc/grpc-js';
-import type { ServiceError } from '@grpc/grpc-js';
 import { connect } from '../../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { errorReader } from '../../../shared/client/errors.ts';
@@ -17,18 +15,6 @@ test.each([
 ])('a call that ended with "%s" has the outcome %s', (details, outcome) => {
   const error = errorReader('a:1')({ code: UNAVAILABLE, details, get: () => undefined });
   expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome });
-});
-
-test('an error of a connection to the port for members names that port', () => {
-  const secured = { credentials: () => credentials.createSsl(), portOffset: 300 };
-  const connection = connect('127.0.0.1:1', { secured });
-  const details = 'No connection established. Last error: connect ECONNREFUSED';
-  expect(connection.errorOf({ code: status.UNAVAILABLE, details } as ServiceError)).toMatchObject({
-    message: 'nobody answers at 127.0.0.1:1: the connection is refused (with TLS, members call it at 127.0.0.1:301)',
-    address: '127.0.0.1:1',
-    refused: true,
-  });
-  connection.close();
 });
 
 test('a connection that ended without an error is said to have ended', () => {

@@ -248,22 +248,6 @@ describe('another member, as a role sees it', () => {
     peers.close();
   });
 
-  test('an acceptor renews a connection that has failed before it uses it again after a pause', () => {
-    const peers = newPeers();
-    const use = (): Member => peers.member(4, '127.0.0.1:9');
-    const { connection } = use();
-    const renew = jest.spyOn(connection, 'renew');
-    clock.advance(2_000);
-    use();
-    jest.spyOn(connection, 'hasFailed', 'get').mockReturnValue(true);
-    use();
-    expect(renew).not.toHaveBeenCalled();
-    clock.advance(2_000);
-    use();
-    expect(renew).toHaveBeenCalledTimes(1);
-    peers.close();
-  });
-
   test('a failure is logged once, whatever its words, until the member works again', () => {
     member.fails(new SynodError('UNAVAILABLE', 'the connection is refused'));
     member.fails(new SynodError('UNAVAILABLE', 'no connection in time'));

@@ -16,7 +16,7 @@ import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
-import { Connection } from '../../../shared/rpc/connection.ts';
+import { Channel } from '../../../shared/rpc/link/channel.ts';
 import { Header } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -163,7 +163,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   expect(await stoppedAfter(1_000, [1, 2])).toEqual([false, true]);
   // Another learner that got its address does not answer for it.
   one.id = 1;
-  const renew = jest.spyOn(Connection.prototype, 'renew');
+  const renew = jest.spyOn(Channel.prototype, 'renew');
   cleanups.push(() => renew.mockRestore());
   links.place(3, one.address);
   await untilLooking(() => JSON.stringify(errors).includes(`learner 1 answers at ${one.address}`));

@@ -1,33 +1,26 @@
 /** Goal: a bad answer fails only its call, and a closed connection keeps no socket open. Method: plain HTTP/2 and TCP servers. */
-import { randomBytes } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { closeSync, openSync } from 'node:fs';
 import http2, { createServer as createHttp2Server } from 'node:http2';
 import type { OutgoingHttpHeaders, Settings } from 'node:http2';
 import { connect as dial, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
-import { Readable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { createServer as createTlsServer } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { securedBy } from '../../../shared/client/tls.ts';
-import { FRAME } from '../../../shared/rpc/server/frames.ts';
 import { GRACE_MS } from '../../../shared/rpc/guarded-credentials.ts';
 import { errorReader } from '../../../shared/rpc/call-error.ts';
-import { STUCK_MS, connect } from '../../../shared/rpc/connection.ts';
+import { connect } from '../../../shared/rpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../../shared/rpc/connection.ts';
-import { ReadAhead } from '../../../shared/rpc/read-ahead.ts';
+import { STUCK_MS } from '../../../shared/rpc/tuning.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { PARTS_MAX } from '../../../shared/wire/parts.ts';
-import { raw } from '../../../shared/wire/raw.ts';
 import { until } from '../../support/until.ts';
 import { collectGarbage } from '../../support/garbage.ts';
-import { makeCertificate } from '../../support/localhost-certificate.ts';
-import { frame as frameOf } from '../../support/raw-client.ts';
 
 const cleanUps: (() => unknown)[] = [];
 
@@ -58,63 +51,6 @@ test('calls that fail in quick succession leave a new connection the time for it
     return renew.mock.calls.length;
   };
   expect([1, STUCK_MS - 1, STUCK_MS, STUCK_MS + 1, 2 * STUCK_MS].map(renewalsAt)).toEqual([0, 0, 1, 1, 2]);
-});
-
-/** A server with TLS that sends one message of 3 MiB in frames of this size, and a caller that writes in every turn. Returns the turns. */
-async function turnsForMessage(readsAhead: boolean, frameBytes: number): Promise<number> {
-  const certificate = makeCertificate();
-  const message = Buffer.concat([Uint8Array.of(0, 0, 0x30, 0, 0), randomBytes(3 * 1024 * 1024)]);
-  const frames = [frameOf(FRAME.settings, 1, 0), frameOf(FRAME.headers, 4, 1, Buffer.of(0x88))];
-  for (let at = 0; at < message.length; at += frameBytes)
-    frames.push(frameOf(FRAME.data, 0, 1, message.subarray(at, at + frameBytes)));
-  const sockets: Socket[] = [];
-  const server = createTlsServer({ ...certificate, ALPNProtocols: ['h2'] }, (socket) => {
-    sockets.push(socket.on('error', () => undefined).resume());
-    socket.write(frameOf(FRAME.settings, 0, 0));
-  });
-  const secure = credentials.createSsl(Buffer.from(certificate.cert));
-  const connection = await connectTo(server, {
-    secured: { credentials: () => secure, readsAhead },
-    silenceMsMax: 600_000,
-  });
-  const answers: unknown[] = [];
-  const call = connection.bidi(raw(AcceptorServiceService.status));
-  call
-    .on('error', (error) => answers.push(error.message))
-    .on('data', (answer: Buffer) => answers.push(message.subarray(5).equals(answer)));
-  await new Promise((written) => call.write(Buffer.of(1), written));
-  sockets[0]!.write(Buffer.concat(frames));
-  let turns = 0;
-  for (; answers.length === 0; turns++) {
-    call.write(Buffer.of(1));
-    await nextTurn();
-  }
-  expect(answers).toEqual([true]);
-  return turns;
-}
-
-test.each([16_384, 512])(
-  'a member with TLS that writes in every turn reads ahead, and takes frames of %i bytes',
-  async (bytes) => {
-    // Without it (control), a turn brings 64 KiB at most.
-    expect(await turnsForMessage(false, bytes)).toBeGreaterThanOrEqual(48);
-    expect(await turnsForMessage(true, bytes)).toBeLessThan(32);
-  },
-);
-
-test.each([
-  ['nothing is read ahead while HTTP/2 has much left to parse', 100_000, 0],
-  ['control: once it has parsed all, what waits is read', 0, 1],
-])('%s', async (_, unparsed, reads) => {
-  const file = openSync(process.execPath, 'r');
-  cleanUps.push(() => closeSync(file));
-  const receive = jest.fn();
-  const stream = new Readable({ read: () => undefined });
-  new ReadAhead({ _handle: { fd: file, receive } } as never).follow(stream);
-  stream.push(Buffer.alloc(16_384));
-  stream.push(Buffer.alloc(16_384 + unparsed).subarray(0, 16_384));
-  await nextTurn();
-  expect(receive).toHaveBeenCalledTimes(reads);
 });
 
 /** The sockets that this process dials from now on. */

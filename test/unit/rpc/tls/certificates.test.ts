@@ -16,6 +16,7 @@ import type { Pair } from '../../../../shared/ops/cert/authority.ts';
 import { makePair } from '../../../../shared/ops/cert/x509.ts';
 import { boundHandshakes } from '../../../../shared/rpc/server/handshakes.ts';
 import { Certificates } from '../../../../shared/rpc/tls/certificates.ts';
+import { RenewedCredentials } from '../../../../shared/rpc/tls/credentials.ts';
 import { TlsMembership } from '../../../../shared/rpc/tls/membership.ts';
 import type { Use } from '../../../../shared/rpc/tls/trial.ts';
 import type { Log } from '../../../../shared/base/log.ts';
@@ -212,12 +213,6 @@ test.each([
   if (daysLater > 0) daily();
   member.close();
   expect(said).toEqual(expected);
-});
-
-test("a member's connections to other members read ahead", () => {
-  const member = membership(silentLog);
-  opened.push(member);
-  expect(member.towards('acceptor', 2).secured?.readsAhead).toBe(true);
 });
 
 function membership(log: Log): TlsMembership {
@@ -486,11 +481,9 @@ async function handshakeOf({ certificates }: ReturnType<typeof open>, options: T
   boundHandshakes(server);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
-  const client = new Client(
-    `127.0.0.1:${port}`,
-    certificates.credentials(() => undefined),
-    { 'grpc.ssl_target_name_override': 'localhost' },
-  );
+  const client = new Client(`127.0.0.1:${port}`, new RenewedCredentials(certificates.secure(() => undefined)), {
+    'grpc.ssl_target_name_override': 'localhost',
+  });
   client.getChannel().getConnectivityState(true);
   const end = await new Promise((resolve) => {
     server.on('tlsClientError', ({ message }) => resolve(message));

@@ -1,28 +1,27 @@
 /**
  * A bidirectional stream to a peer that is opened again whenever it breaks, for as long as it is wanted.
  *
- * A stream is *up* when the peer's headers, or a message, came back: only then does somebody listen. A stream that was up and
+ * A stream is *up* when the peer's headers came back: only then does somebody listen. A stream that was up and
  * breaks is tried again at once, and then with growing waits. What was written to a broken stream is lost or not, which the
  * protocol allows for; nothing is sent again here.
  */
-import type { ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
-import { SynodError } from '../base/errors.ts';
-import type { Clock, Random } from '../base/clock.ts';
-import { realClock, realRandom } from '../process/clock.ts';
-import { Backoff } from '../base/backoff.ts';
-import type { Connection } from './connection.ts';
-import type { Method } from './methods.ts';
-import { StreamWriter } from '../wire/stream-writer.ts';
-import type { FrameSink, StreamWriterOptions } from '../wire/stream-writer.ts';
-import { same } from '../wire/raw.ts';
-import { DEFAULT_TIMING } from '../base/timing.ts';
-import type { Timing } from '../base/timing.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { Clock, Random } from '../../base/clock.ts';
+import { realClock, realRandom } from '../../process/clock.ts';
+import { Backoff } from '../../base/backoff.ts';
+import type { Method } from '../methods.ts';
+import type { Channel } from './channel.ts';
+import type { Outgoing } from './outgoing.ts';
+import { StreamWriter } from '../../wire/stream-writer.ts';
+import type { StreamWriterOptions } from '../../wire/stream-writer.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
+import type { Timing } from '../../base/timing.ts';
 
 export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
   StreamWriterOptions<Message, Req>,
   'onOverflow'
 > {
-  readonly connection: Connection;
+  readonly connection: Channel;
   readonly method: Method<Req, Res>;
   /** The first frame of every opening. */
   readonly hello: () => Req;
@@ -46,7 +45,7 @@ type State<Message, Req, Res> =
   | { readonly kind: 'waiting'; readonly cancel: () => void }
   | {
       readonly kind: 'opening' | 'up';
-      readonly stream: ClientDuplexStream<Buffer, Res>;
+      readonly stream: Outgoing<Req, Res>;
       readonly writer: StreamWriter<Message, Req>;
       readonly since: number;
     };
@@ -111,20 +110,32 @@ export class PersistentStream<Message, Req, Res> {
     this.#state = { kind: 'stopped' };
     if (state.kind === 'waiting') state.cancel();
     if (state.kind === 'up') {
-      state.writer.end();
       // A peer that does not end its side is not waited for.
-      const cancel = this.#clock.after(this.#timing.roundMs, () => {
-        state.stream.cancel();
-      });
-      state.stream.once('status', cancel);
+      this.#cancelWait = this.#clock.after(this.#timing.roundMs, state.stream.cancel);
+      state.writer.end();
     }
     if (state.kind === 'opening') state.stream.cancel();
   }
 
   #open(): void {
-    const { connection, method } = this.#options;
-    const stream = connection.bidi({ ...method, requestSerialize: same, requestDeserialize: same });
-    const writer = new StreamWriter<Message, Req>(new Sink(stream, method.requestSerialize), {
+    const { connection, method, onMessage } = this.#options;
+    // Events of a stream that was replaced or stopped are dropped: they say nothing about the present one.
+    const current = (): boolean =>
+      (this.#state.kind === 'opening' || this.#state.kind === 'up') && this.#state.stream === stream;
+    const stream: Outgoing<Req, Res> = connection.bidi(method, {
+      onHeaders: () => {
+        if (current()) this.#onAlive(stream, writer);
+      },
+      onMessage: (message) => {
+        if (current()) onMessage(message);
+      },
+      onEnd: (error = new SynodError('UNAVAILABLE', `${connection.address} ended the stream`)) => {
+        writer.close();
+        if (this.#state.kind === 'stopped') this.#cancelWait();
+        if (current()) this.#onBroken(error, error.reason === 'connection-refused');
+      },
+    });
+    const writer = new StreamWriter<Message, Req>(stream, {
       ...this.#options,
       onOverflow: (queued) => {
         this.#options.onOverflow?.(queued);
@@ -132,31 +143,7 @@ export class PersistentStream<Message, Req, Res> {
       },
     });
     this.#state = { kind: 'opening', stream, writer, since: this.#clock.now() };
-    // Events of a stream that was replaced or stopped are dropped: they say nothing about the present one.
-    const current = (): boolean =>
-      (this.#state.kind === 'opening' || this.#state.kind === 'up') && this.#state.stream === stream;
-    stream.on('metadata', () => {
-      if (current()) this.#onAlive(stream, writer);
-    });
-    stream.on('data', (message: Res) => {
-      if (!current()) return;
-      this.#onAlive(stream, writer);
-      this.#options.onMessage(message);
-    });
-    stream.on('error', (error: ServiceError) => {
-      writer.close();
-      if (!current()) return;
-      const cause = connection.errorOf(error);
-      this.#onBroken(cause, cause.reason === 'connection-refused');
-    });
-    stream.on('end', () => {
-      writer.close();
-      // A status that is an error follows as an `error` event in the same tick; only a peaceful end is reported from here.
-      setImmediate(() => {
-        if (current()) this.#onBroken(new SynodError('UNAVAILABLE', `${connection.address} ended the stream`), false);
-      });
-    });
-    stream.write(method.requestSerialize(this.#options.hello()));
+    stream.send(this.#options.hello());
     this.#limitWait(current);
   }
 
@@ -177,7 +164,7 @@ export class PersistentStream<Message, Req, Res> {
     state.stream.cancel();
   }
 
-  #onAlive(stream: ClientDuplexStream<Buffer, Res>, writer: StreamWriter<Message, Req>): void {
+  #onAlive(stream: Outgoing<Req, Res>, writer: StreamWriter<Message, Req>): void {
     if (this.#state.kind === 'up') return;
     this.#state = { kind: 'up', stream, writer, since: this.#clock.now() };
     this.#options.onUp();
@@ -198,43 +185,5 @@ export class PersistentStream<Message, Req, Res> {
     });
     this.#state = { kind: 'waiting', cancel };
     this.#options.onDown(reason, refused);
-  }
-}
-
-/** grpc-js sends few frames in a tick. With so many unsent, or so many bytes, messages gather into larger frames. */
-const WINDOW = { frames: 4, bytes: 512 * 1024 };
-
-/** A stream of grpc-js, as a `StreamWriter` needs it. */
-class Sink<Req> implements FrameSink<Req> {
-  unsentBytes = 0;
-  onDrain: (() => void) | undefined;
-  readonly #stream: ClientDuplexStream<Buffer, unknown>;
-  readonly #encode: (frame: Req) => Buffer;
-  #unsentFrames = 0;
-
-  constructor(stream: ClientDuplexStream<Buffer, unknown>, encode: (frame: Req) => Buffer) {
-    this.#stream = stream;
-    this.#encode = encode;
-  }
-
-  #hasRoom(): boolean {
-    return this.#unsentFrames < WINDOW.frames && this.unsentBytes < WINDOW.bytes;
-  }
-
-  send(frame: Req): boolean {
-    const bytes = this.#encode(frame);
-    this.unsentBytes += bytes.length;
-    this.#unsentFrames++;
-    this.#stream.write(bytes, () => {
-      const wasFull = !this.#hasRoom();
-      this.unsentBytes -= bytes.length;
-      this.#unsentFrames--;
-      if (wasFull && this.#hasRoom()) this.onDrain?.();
-    });
-    return this.#hasRoom();
-  }
-
-  end(): void {
-    this.#stream.end();
   }
 }

@@ -1,0 +1,255 @@
+/** The caller's side of one HTTP/2 connection: its socket, its calls, the frames that belong to no call, and its end. */
+import type { Socket } from 'node:net';
+import { BusyMap } from '../../base/busy-map.ts';
+import type { ReceivedStatus } from '../../wire/status.ts';
+import { FAILED } from '../call-error.ts';
+import { FrameReader, unpadded } from '../server/frame-reader.ts';
+import { CODE, ConnectionError, FLAG, FRAME, PREFACE, requireLength, SETTING, STREAM_MAX } from '../server/frames.ts';
+import { HeaderDecoder } from '../server/hpack.ts';
+import { SERVER_LIMITS } from '../server/limits.ts';
+import { Output, soon } from '../server/output.ts';
+import { Pulse } from '../server/pulse.ts';
+import { ResponseHeaders } from '../server/response-headers.ts';
+import { Sending } from '../server/sending.ts';
+import { linger } from '../server/socket.ts';
+import type { ChannelTuning } from '../tuning.ts';
+import type { Call, Carrier } from './call.ts';
+import type { Dialled } from './dial.ts';
+
+export interface SessionPorts extends Required<ChannelTuning> {
+  /** It may have room for calls, or take no more. `why`: it has ended before it took any. */
+  readonly onChange: (why?: ReceivedStatus) => void;
+}
+
+/** Between two looks at a connection. One on which nothing has come since the last look is pinged. Milliseconds. */
+export const LOOK_MS = 500;
+/** The greatest number that `grpc-timeout` may have. */
+const TIMEOUT_MAX = 99_999_999;
+
+/** One timer looks at all sessions of the process. */
+const sessions = new Set<Session>();
+let looking: NodeJS.Timeout | undefined;
+
+export class Session implements Carrier {
+  /** `greeting`: the settings of the other side have not come. `retiring`: it ends after its last call. */
+  state: 'greeting' | 'open' | 'retiring' | 'ended' = 'greeting';
+  readonly #socket: Socket;
+  readonly #ports: SessionPorts;
+  readonly #frames: FrameReader;
+  readonly #decoder = new HeaderDecoder({ bytesMax: 64 * 1024, fieldsMax: 1_000 });
+  readonly #headers = new ResponseHeaders();
+  readonly #output: Output;
+  readonly #sending: Sending<Call>;
+  readonly #pulse: Pulse;
+  readonly #calls = new BusyMap<Call>();
+  #nextStream = 1;
+  #owedBytes = 0;
+  /** Looks are counted, not seconds, so a pause of this process is no silence of the other one. */
+  #looks = 0;
+  /** Whether `#flush` will be called. */
+  #isDirty = false;
+
+  constructor({ socket, isPlain, listen }: Dialled, ports: SessionPorts) {
+    this.#socket = socket;
+    this.#ports = ports;
+    this.#frames = new FrameReader({ onFrame: this.#onFrame, onHeaders: this.#onHeaders }, 'from a server');
+    this.#output = new Output(socket, isPlain, {
+      limits: SERVER_LIMITS,
+      onEmpty: () => {
+        this.#sending.pump();
+        this.#flush();
+      },
+    });
+    this.#sending = new Sending(this.#output, this.#headers, (call) => {
+      if (call.sending !== 'ending') return;
+      call.sending = 'ended';
+      this.#output.frame(FRAME.data, FLAG.endStream, call.stream, []);
+    });
+    this.#pulse = new Pulse(socket, { keepaliveMs: 0, keepaliveAnswerMsMax: ports.silenceMsMax - 1 }, 0);
+    const onLost = (): void => this.end(this.state === 'greeting' ? FAILED.cut : FAILED.dropped);
+    socket.on('error', onLost).on('end', onLost).on('close', onLost).unref();
+    socket.write(PREFACE);
+    this.#output.greet(ports.receiveWindowBytes, [
+      [SETTING.push, 0],
+      [SETTING.window, ports.receiveWindowBytes],
+    ]);
+    this.#flush();
+    listen(this.#read);
+    sessions.add(this);
+    looking ??= setInterval(() => sessions.forEach((each) => each.#look()), LOOK_MS).unref();
+  }
+
+  get hasRoom(): boolean {
+    return this.state === 'open' && this.#calls.size < this.#sending.callsMax;
+  }
+
+  /** Sends the headers of a call, and what it has written so far. Only if `hasRoom`. */
+  begin(call: Call): void {
+    call.carrier = this;
+    call.stream = this.#nextStream;
+    call.sendWindow = this.#sending.callWindow;
+    this.#nextStream += 2;
+    // A connection without calls keeps no process alive.
+    if (this.#calls.size === 0) this.#socket.ref();
+    this.#calls.add(call.stream, call);
+    const leftMs = Math.max(1, Math.ceil(call.deadline - performance.now()));
+    const timeout = leftMs > TIMEOUT_MAX ? [] : [['grpc-timeout', `${leftMs}m`] as const];
+    this.#output.headers(0, call.stream, this.#headers.literal([...call.fields, ...timeout]));
+    this.send(call);
+    if (this.#nextStream > STREAM_MAX) this.retire();
+  }
+
+  /** Takes no more calls, and ends after the last one. */
+  retire(): void {
+    if (this.#calls.size === 0) this.end(FAILED.dropped);
+    if (this.state !== 'open') return;
+    this.state = 'retiring';
+    this.#ports.onChange();
+  }
+
+  /** Sends what has gathered, and ends its calls with this status. */
+  end(status: ReceivedStatus): void {
+    if (this.state === 'ended') return;
+    const why = this.state === 'greeting' ? status : undefined;
+    if (this.#socket.writable) this.#output.flushAll();
+    this.state = 'ended';
+    sessions.delete(this);
+    if (sessions.size === 0) {
+      clearInterval(looking);
+      looking = undefined;
+    }
+    // A socket that is closed with unread bytes resets, and the other side may never read the last ones.
+    linger(this.#socket.end().unref(), LOOK_MS);
+    this.#ports.onChange(why);
+    for (const call of [...this.#calls.values()]) call.fail(status);
+  }
+
+  // ── for the calls ────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  sendNow(call: Call, message: Buffer): boolean {
+    if (!this.#sending.takes(call, message)) return false;
+    this.#sending.whole(call, message);
+    this.#soon();
+    return true;
+  }
+
+  send(call: Call): void {
+    this.#sending.add(call);
+    this.#soon();
+  }
+
+  giveBack(call: Call): void {
+    if (call.owedBytes < this.#ports.receiveWindowBytes / 2) return;
+    this.#output.numbers(FRAME.window, 0, call.stream, call.owedBytes);
+    call.owedBytes = 0;
+    this.#soon();
+  }
+
+  forget(call: Call): void {
+    this.#calls.delete(call.stream);
+    this.#sending.delete(call);
+    if (this.state === 'ended') return;
+    if (call.sending !== 'ended' || call.status === undefined) this.#output.reset(call.stream, CODE.cancel);
+    this.#soon();
+    if (this.#calls.size === 0) this.#socket.unref();
+    if (this.state === 'retiring') this.retire();
+  }
+
+  #soon(): void {
+    if (this.#isDirty) return;
+    this.#isDirty = true;
+    soon(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    this.#isDirty = false;
+    if (this.state !== 'ended') this.#output.flush();
+  };
+
+  // ── what comes ───────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  readonly #read = (bytes: Buffer): void => {
+    if (this.state === 'ended') return;
+    try {
+      this.#frames.read(bytes);
+    } catch (error) {
+      const isBroken = error instanceof ConnectionError;
+      const why = `protocol error: ${isBroken ? error.message : 'a message could not be handled'}`;
+      this.end(this.state === 'greeting' ? FAILED.connect(why) : FAILED.reset(why));
+      // What a listener throws is a fault of this process.
+      if (!isBroken) throw error;
+    }
+  };
+
+  readonly #onHeaders = (flags: number, stream: number, bytes: Buffer, from: number, to: number): void => {
+    // Every block is read, whatever became of its call.
+    const headers = this.#decoder.decode(bytes, from, to);
+    this.#calls.get(stream)?.onHeaders(headers, (flags & FLAG.endStream) !== 0);
+  };
+
+  readonly #onFrame = (type: number, flags: number, stream: number, bytes: Buffer, from: number, to: number): void => {
+    if (type === FRAME.data) return this.#onData(flags, stream, bytes, from, to);
+    const payload = bytes.subarray(from, to);
+    this.#soon();
+    switch (type) {
+      case FRAME.window:
+        if (!this.#sending.onWindow(stream, this.#calls.get(stream), payload))
+          throw new ConnectionError(CODE.flowControl, 'the window of a call is wrong');
+        return;
+      case FRAME.reset:
+        requireLength(payload.length === 4);
+        return this.#onReset(this.#calls.get(stream), payload.readUInt32BE(0));
+      case FRAME.settings:
+        this.#sending.onSettings(flags, payload, this.#calls.values());
+        if (this.state === 'greeting') this.state = 'open';
+        return this.#ports.onChange();
+      case FRAME.ping:
+        return this.#output.answerPing(flags, payload);
+      case FRAME.goAway:
+        requireLength(payload.length >= 8);
+        return this.#onGoAway(payload.readUInt32BE(0) & STREAM_MAX);
+      case FRAME.push:
+        throw new ConnectionError(CODE.protocol, 'pushes are forbidden');
+    }
+  };
+
+  #onData(flags: number, stream: number, bytes: Buffer, from: number, to: number): void {
+    // What comes is given back to the connection at once, so that one slow call does not hold up others.
+    this.#owedBytes += to - from;
+    if (this.#owedBytes >= this.#ports.receiveWindowBytes / 2) {
+      this.#output.numbers(FRAME.window, 0, 0, this.#owedBytes);
+      this.#owedBytes = 0;
+      this.#soon();
+    }
+    const call = this.#calls.get(stream);
+    if (call === undefined) return;
+    call.owedBytes += to - from;
+    if (call.owedBytes > this.#ports.receiveWindowBytes)
+      throw new ConnectionError(CODE.flowControl, 'more data came than the window allows');
+    if ((flags & FLAG.padded) === 0) call.onData(bytes, from, to);
+    else call.onData(bytes, ...unpadded(flags, bytes, from, to));
+    if ((flags & FLAG.endStream) !== 0) call.onEnd(FAILED.unreadable);
+  }
+
+  #onReset(call: Call | undefined, code: number): void {
+    if (call === undefined) return;
+    // A reset is not answered with another one.
+    call.sending = 'ended';
+    call.onEnd(code === CODE.refused ? FAILED.refused : FAILED.reset(`with code ${code}`));
+  }
+
+  /** `lastStream`: the other side has not begun any call after this one, and never will. */
+  #onGoAway(lastStream: number): void {
+    this.retire();
+    for (const call of [...this.#calls.values()]) if (call.stream > lastStream) this.#onReset(call, CODE.refused);
+  }
+
+  #look(): void {
+    // A slow handshake is left to `Channel.renew`.
+    if (this.state === 'greeting') return;
+    const pulse = this.#pulse.look(++this.#looks * LOOK_MS, Infinity);
+    if (pulse === 'gone') return this.end(FAILED.dropped);
+    if (pulse === 'ask') this.#output.ping(0);
+    this.#flush();
+  }
+}
