@@ -60,9 +60,8 @@ export interface ProposerStreams {
 /** The streams of learners. `position`: the journal position that a message depends on; it is durable. */
 export interface LearnerStreams {
   reply(token: string, message: ToLearner | Tip | Ended, position: number): void;
-  /** Sends votes to all learners, with the next `flush` where they are awaited. */
+  /** Sends votes to all learners. */
   publish(votes: Votes, position: number): void;
-  flush(): void;
 }
 
 /** Stands before the machine while logs are still to be inherited (R17). */
@@ -242,7 +241,7 @@ export class Core {
   }
 
   #makeNode(): AcceptorNode {
-    const { clock, random, soon, scheduler, learners, trace, recorded } = this.#ports;
+    const { clock, random, soon, scheduler, trace, recorded } = this.#ports;
     return new AcceptorNode(this.machine, this.journal, {
       now: () => clock.now(),
       random: () => random.next(),
@@ -250,9 +249,6 @@ export class Core {
       hasTime: () => scheduler.hasTime('member'),
       loads: this.#options.limits.loads,
       send: (message, position) => this.#send(message, position),
-      flush: () => {
-        if (this.#life !== 'dead') learners.flush();
-      },
       note: (note) => this.#onNote(note),
       recorded: (count) => {
         this.#ticker.wake();

@@ -55,8 +55,8 @@ export interface FollowerStatus
 const ASKED = 'f';
 const MISSED = 'h';
 const HEADS_AT_ONCE = 1_000;
-/** How long votes gather that nobody waits for. Less than a learner's `gapMs`, or it would ask for them. Milliseconds. */
-const GATHER_MS = 40;
+/** How long votes gather that nobody waits for. Well below a learner's `gapMs`, or it would ask for them. Milliseconds. */
+const GATHER_MS = 30;
 
 export class Followers {
   readonly #ports: FollowerPorts;
@@ -93,20 +93,13 @@ export class Followers {
 
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Adds live votes to those that are not sent yet. */
+  /** Live votes leave at once where they are awaited, and so before the answer to the proposer. */
   publish(votes: Votes, position: number): void {
     this.#position = position;
     for (const follower of this.#byToken.values()) {
       follower.unsent.add(votes);
-      if (follower.unsent.isFull) this.#sendVotes(follower);
-    }
-  }
-
-  /** Sends the votes that are awaited. All others follow within `GATHER_MS`. */
-  flush(): void {
-    for (const follower of this.#byToken.values()) {
       if (follower.unsent.isDue) this.#sendVotes(follower);
-      else if (!follower.unsent.isEmpty) this.#cancelTimer ??= this.#ports.clock.after(GATHER_MS, () => this.sendAll());
+      else this.#cancelTimer ??= this.#ports.clock.after(GATHER_MS, () => this.sendAll());
     }
   }
 

@@ -23,8 +23,6 @@ export interface AcceptorPorts extends InboxPorts {
   readonly loads: LoadLimits;
   /** `position` is the journal position that the message depended on, durable when this is called. */
   readonly send: (message: Outgoing, position: number) => void;
-  /** All that was held for one sync has been sent: frames can be closed. */
-  readonly flush: () => void;
   readonly note: (note: Note) => void;
   /** So many journal entries became durable together. */
   readonly recorded?: (count: number) => void;
@@ -61,10 +59,7 @@ export class AcceptorNode {
       { step: (event, moment) => this.#step(event, moment) },
       ports,
       (effect) => this.#perform(effect),
-      () => {
-        this.#loads.goOn();
-        ports.flush();
-      },
+      () => this.#loads.goOn(),
     );
     journal.onSynced = (synced) => this.#onSynced(synced);
   }
@@ -120,9 +115,7 @@ export class AcceptorNode {
     this.#ports.recorded?.(synced - this.#synced);
     if (this.#trace?.isOn === true) this.#trace.synced(synced, synced - this.#synced);
     this.#synced = synced;
-    const before = this.#held.length;
     this.#release(synced);
-    if (this.#held.length < before) this.#ports.flush();
   }
 
   #release(synced: number): void {

@@ -35,11 +35,7 @@ export class UnsentVotes {
   }
 
   get isDue(): boolean {
-    return this.#isAwaited || this.isFull;
-  }
-
-  get isFull(): boolean {
-    return this.#bytes >= GATHERED_BYTES_MAX;
+    return this.#isAwaited || this.#bytes >= GATHERED_BYTES_MAX;
   }
 
   /** The learner's word may come after the votes that it is about, so those that have gathered count too. */

@@ -225,7 +225,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     to: number,
   ): void {
     const bit = 1 << acceptor;
-    const cut = votes.batch?.kept().cutter(from - votes.first);
+    const cut = votes.batch?.cutter(from - votes.first);
     log.tallies.update(from, to, (old, a, b) => {
       const batch = cut?.(b - a);
       const tallies = old ?? [];
@@ -236,7 +236,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         ballot: votes.ballot,
         identity,
         voters: (mine?.voters ?? 0) | bit,
-        batch: mine?.batch ?? batch,
+        batch: mine?.batch ?? batch?.kept(),
         isVouchedFor: mine?.isVouchedFor,
       };
       if (mine?.batch !== undefined && batch !== undefined)
@@ -245,7 +245,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
           'R9',
           () => `${log.name}: two values at ${formatBallot(votes.ballot)} in slots ${a} to ${b - 1}`,
         );
-      const merged = [...tallies.filter((t) => t !== mine), next];
+      const merged = tallies.filter((t) => t !== mine);
+      merged.push(next);
       assertOneChosen(merged, this.#quorum, log.name, a, b);
       return merged;
     });
@@ -298,8 +299,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   /** Passes on the chosen values that continue the log. */
   #deliver(log: LearnerLog): void {
     const from = log.next;
-    for (const range of log.tallies) {
-      if (range.from > log.next) break;
+    for (let range = log.tallies.rangeAt(from); range !== undefined; range = log.tallies.rangeAt(log.next)) {
       const chosen = range.value.find((t) => t.batch !== undefined && isChosen(t, this.#quorum));
       if (chosen?.batch === undefined) break;
       this.#out.push({ kind: 'chosen', log: log.name, first: range.from, batch: chosen.batch, ballot: chosen.ballot });

@@ -30,9 +30,11 @@ const FLAGS: Record<OpenMode, number> = {
 };
 
 /**
- * Writes up to this size are done at once: handing them to a thread costs more than copying them into the page cache.
+ * Up to so many bytes are written at once, and synced at once while syncs take less than `QUICK_SYNC_MS` on average.
+ * Handing them to a thread would cost about as much again. On a slower disk, the process must go on hearing meanwhile.
  */
-const WRITE_AT_ONCE_BYTES = 64 * 1024;
+const AT_ONCE_BYTES = 256 * 1024;
+const QUICK_SYNC_MS = 2;
 
 /**
  * Opens a data directory, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder,
@@ -139,6 +141,9 @@ class FolderFile implements DiskFile {
   /** Undefined once it is closed: the system gives the number to the next file or socket. */
   #descriptor: number | undefined;
   readonly #path: string;
+  #unsyncedBytes = 0;
+  /** The mean time of recent small syncs. A file counts as slow until it has shown otherwise. Milliseconds. */
+  #syncMs = 2 * QUICK_SYNC_MS;
 
   constructor(fd: number, path: string) {
     this.#descriptor = fd;
@@ -174,33 +179,34 @@ class FolderFile implements DiskFile {
   }
 
   async write(offset: number, bytes: Uint8Array): Promise<void> {
+    this.#unsyncedBytes += bytes.length;
     try {
-      await this.#writeAll(offset, bytes);
+      // A write may be short, on a full disk above all; the call behind a short one says why.
+      for (let written = 0; written < bytes.length;) {
+        const rest = bytes.length - written;
+        const n =
+          rest <= AT_ONCE_BYTES
+            ? fs.writeSync(this.#fd, bytes, written, rest, offset + written)
+            : (await calls.write(this.#fd, bytes, written, rest, offset + written)).bytesWritten;
+        if (n === 0) throw Object.assign(new Error('EIO: a write wrote nothing'), { code: 'EIO' });
+        written += n;
+      }
     } catch (error) {
       this.#fail(error);
-    }
-  }
-
-  async #writeAll(offset: number, bytes: Uint8Array): Promise<void> {
-    // A write may be short, on a full disk above all; the call behind a short one says why.
-    let written = 0;
-    while (written < bytes.length) {
-      const rest = bytes.length - written;
-      const n =
-        rest <= WRITE_AT_ONCE_BYTES
-          ? fs.writeSync(this.#fd, bytes, written, rest, offset + written)
-          : (await calls.write(this.#fd, bytes, written, rest, offset + written)).bytesWritten;
-      if (n === 0) throw Object.assign(new Error('EIO: a write wrote nothing'), { code: 'EIO' });
-      written += n;
     }
   }
 
   async sync(): Promise<void> {
+    const isSmall = this.#unsyncedBytes <= AT_ONCE_BYTES;
+    this.#unsyncedBytes = 0;
+    const began = performance.now();
     try {
-      await calls.fdatasync(this.#fd);
+      if (isSmall && this.#syncMs < QUICK_SYNC_MS) fs.fdatasyncSync(this.#fd);
+      else await calls.fdatasync(this.#fd);
     } catch (error) {
       this.#fail(error);
     }
+    if (isSmall) this.#syncMs += (performance.now() - began - this.#syncMs) / 16;
   }
 
   async truncate(size: number): Promise<void> {

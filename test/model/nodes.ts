@@ -103,7 +103,6 @@ export class AcceptorInWorld extends ModelNode {
       send: (message) => {
         this.#send(message);
       },
-      flush: () => undefined,
       note: (note) => {
         if (note.kind === 'rejected') this.marks.add(`a reject: ${note.reason}`);
       },

@@ -402,7 +402,6 @@ export class SimAcceptor extends SimNode {
         publish: (votes, position) => {
           if (leaves({ kind: 'publish', votes })) followers.publish(votes, position);
         },
-        flush: () => followers.flush(),
       },
     };
   }

@@ -298,7 +298,7 @@ export class Cluster {
       unreached: ({ present, planned }) =>
         Promise.resolve([...this.objections, ...newcomersOf(present, planned).flatMap((each) => this.unreached(each))]),
       proposers: { reply: NOTHING },
-      learners: { reply: NOTHING, publish: NOTHING, flush: NOTHING },
+      learners: { reply: NOTHING, publish: NOTHING },
       note: NOTHING,
       recorded: NOTHING,
       busy: NOTHING,

@@ -73,9 +73,6 @@ export function streamsWhile(
       publish: (votes, position) => {
         if (isHeard()) learners.publish(votes, position);
       },
-      flush: () => {
-        if (isHeard()) learners.flush();
-      },
     },
   };
 }

@@ -26,7 +26,7 @@ import type { Configuration } from '../../membership/configuration.ts';
 import { Batch } from '../../base/batch.ts';
 import { copyOf } from '../../base/bytes.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
-import { Accept as AcceptMessage, SessionRequest, SessionResponse } from '../gen/synod/v1/acceptor.ts';
+import { SessionRequest, SessionResponse } from '../gen/synod/v1/acceptor.ts';
 import type { AcceptResponse, PrepareResponse } from '../gen/synod/v1/acceptor_service.ts';
 import {
   asBuffer,
@@ -36,7 +36,6 @@ import {
   member,
   need,
   notBelow,
-  NOTHING,
   parse,
   readBallot,
   readBatch,
@@ -52,8 +51,7 @@ import {
   writeOrNone,
 } from './fields.ts';
 import { readNotice, writeConfiguration } from './configuration.ts';
-import { joinFrames, lengthTag, withValues } from './framing.ts';
-import type { Nesting } from './framing.ts';
+import { encodeRun, joinFrames, unlessZero } from './framing.ts';
 import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readWelcome, writeWelcome } from './introduction.ts';
@@ -73,12 +71,13 @@ export function encodeToAcceptor(messages: readonly ToAcceptor[]): Buffer {
   return joinFrames(messages.map((m) => (m.kind === 'accept' ? encodeAccept(m) : encodeOne(m))));
 }
 
-/** SessionRequest.messages, ToAcceptor.accept, Accept.values. */
-const ACCEPT: Nesting = { outer: [lengthTag(2), lengthTag(2)], values: lengthTag(5) };
+/** SessionRequest.messages, ToAcceptor.accept. */
+const ACCEPT = [2, 2];
+/** SessionResponse.messages, FromAcceptor.accepted. */
+const ACCEPTED = [2, 4];
 
 function encodeAccept(m: Accept): Buffer {
-  const fields = AcceptMessage.encode({ ...writeAccept(m), values: NOTHING }).finish();
-  return withValues(fields, m.batch.bytes, ACCEPT);
+  return encodeRun(ACCEPT, m, [m.batch.count, m.batch.bytes, unlessZero(m.watermark), m.chosenFrom]);
 }
 
 function encodeOne(m: ToAcceptor): Buffer {
@@ -103,7 +102,12 @@ export function encodeSessionWelcome(welcome: Welcome): Buffer {
 }
 
 export function encodeFromAcceptor(messages: readonly FromAcceptor[]): Buffer {
-  return asBuffer(SessionResponse.encode({ welcome: undefined, messages: messages.map(writeFromAcceptor) }).finish());
+  return joinFrames(messages.map(encodeAnswer));
+}
+
+function encodeAnswer(m: FromAcceptor): Buffer {
+  if (m.kind === 'accepted') return encodeRun(ACCEPTED, m, [m.count, writeIdentity(m.identity), m.voted, m.watermark]);
+  return asBuffer(SessionResponse.encode({ welcome: undefined, messages: [writeFromAcceptor(m)] }).finish());
 }
 
 /** The last frame of a session whose configuration is closed: it names the newest one (R17). */

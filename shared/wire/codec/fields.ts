@@ -4,7 +4,8 @@
  * Every check throws a SynodError INVALID_ARGUMENT with outcome none: a message that is refused here has changed nothing. The text names
  * the field, the value and the limit. Returned bytes are views of the received frame: copy what you keep.
  */
-import { Batch } from '../../base/batch.ts';
+import { Batch, bytesEqual } from '../../base/batch.ts';
+import { copyOf } from '../../base/bytes.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { isSoundText } from '../../base/text.ts';
@@ -68,9 +69,13 @@ export function slotCount(first: number, count: number, field: string): number {
   return count;
 }
 
+/** Mostly the next name too. Maps find the same string again without hashing it. */
+let lastName: string | undefined;
+
 /** A log's name: 1 to 256 bytes of valid UTF-8. */
 export function logName(name: string): string {
-  if (isLogName(name)) return name;
+  if (name === lastName) return lastName;
+  if (isLogName(name)) return (lastName = name);
   const size = utf8Size(name);
   if (size < 1) refuse('the log has no name: 1 to 256 bytes of UTF-8 are needed');
   if (size > LIMITS.logNameBytesMax)
@@ -109,16 +114,22 @@ export const INCARNATION_BYTES = 8;
 /** Length of a disk id and of a client id. */
 export const ID_BYTES = 16;
 
+/** Nearly every message has the ballot of the one before. */
+let lastRead: { readonly incarnation: Uint8Array; readonly ballot: Ballot } | undefined;
+
 /**
  * Reads a ballot. Ballot zero is the only one with round 0. Acceptors decide whether a round is too high for its log: a refusal here
  * would end a stream that carries all logs.
  */
 export function readBallot(wire: WireBallot | undefined, field: string): Ballot {
   const { round, proposer, incarnation, kind } = need(wire, field);
-  whole(round, `${field}.round`);
   if (kind !== 1 && kind !== 2) refuse(`${field}.kind is ${String(kind)}: FAST (1) or CLASSIC (2) is needed`);
+  if (lastRead !== undefined && bytesEqual(incarnation, lastRead.incarnation)) {
+    const last = lastRead.ballot;
+    if (last.round === round && last.proposer === proposer && isFast(last) === (kind === 1)) return last;
+  }
   const ballot: Ballot = {
-    round,
+    round: whole(round, `${field}.round`),
     proposer,
     incarnation: hexOf(incarnation, INCARNATION_BYTES, `${field}.incarnation`),
     kind: kind === 1 ? FAST : CLASSIC,
@@ -131,6 +142,7 @@ export function readBallot(wire: WireBallot | undefined, field: string): Ballot 
     return BALLOT_ZERO;
   }
   member(proposer, `${field}.proposer`);
+  lastRead = { incarnation: copyOf(incarnation), ballot };
   return ballot;
 }
 

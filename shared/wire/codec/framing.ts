@@ -1,18 +1,26 @@
 /**
- * Builds frames that contain a batch, copying the batch only once.
- *
- * The generated encoder doubles its buffer as it grows and copies nested messages at every level. For a megabyte of values, that is most
- * of its time. Here, the small fields are encoded as usual and the batch is appended: the order of fields in a message is free.
+ * Encodes the messages about a run of slots: Accept, Accepted, Votes and the journal's VoteRecord. Each write makes
+ * several of them, so they are written by hand, into one buffer of the right size. The generated encoder would copy a
+ * batch at every level of nesting, and whenever its buffer grows.
  */
+import { putVarint, varintSize } from '../../machine/bytes.ts';
+import { sameBallot, type Ballot } from '../../paxos/ballot.ts';
+import { Resign } from '../gen/synod/v1/acceptor.ts';
+import { NOTHING, writeBallot } from './fields.ts';
 
-import { NOTHING } from './fields.ts';
+/** The fields 1 to 3 of all those messages. */
+export interface Run {
+  readonly log: string;
+  readonly ballot: Ballot;
+  readonly first: number;
+}
 
-/** The tags around a batch, from the outside in, and the tag of the batch itself. Each is a single byte. */
-export interface Nesting {
-  /** Tags of the messages around the innermost one, outermost first. */
-  readonly outer: readonly number[];
-  /** Tag of the field that holds the values in the innermost message. */
-  readonly values: number;
+/** A varint, bytes, or absent. */
+export type Field = number | Uint8Array | undefined;
+
+/** A field that is not `optional` is left out while it has its default. */
+export function unlessZero(n: number): Field {
+  return n === 0 ? undefined : n;
 }
 
 /** The tag byte of a length-delimited field with number 1 to 15. */
@@ -21,18 +29,20 @@ export function lengthTag(field: number): number {
 }
 
 /**
- * One buffer: `fields` nested as `nesting` says, with `values` as the last field of the innermost message, and `before` in front of
- * everything.
+ * One such message. `outer`: the numbers of the fields that it lies in, from the outside in. `rest`: its own fields from
+ * number 4 on. `before`: encoded fields to put in front of everything.
  */
-export function withValues(
-  fields: Uint8Array,
-  values: Uint8Array,
-  nesting: Nesting,
+export function encodeRun(
+  outer: readonly number[],
+  run: Run,
+  rest: readonly Field[],
   before: Uint8Array = NOTHING,
 ): Buffer {
-  const { outer } = nesting;
+  const head = headOf(run);
+  const first = unlessZero(run.first);
+  let size = head.length + sizeOf(first);
+  for (const field of rest) size += sizeOf(field);
   const sizes: number[] = [];
-  let size = fields.length + 1 + varintSize(values.length) + values.length;
   for (let i = outer.length - 1; i >= 0; i--) {
     sizes[i] = size;
     size += 1 + varintSize(size);
@@ -40,10 +50,20 @@ export function withValues(
   const frame = Buffer.allocUnsafe(before.length + size);
   frame.set(before);
   let at = before.length;
-  for (let i = 0; i < outer.length; i++) at = writeHead(frame, at, outer[i] ?? 0, sizes[i] ?? 0);
-  frame.set(fields, at);
-  at = writeHead(frame, at + fields.length, nesting.values, values.length);
-  frame.set(values, at);
+  for (let i = 0; i < outer.length; i++) {
+    frame[at] = lengthTag(outer[i] as number);
+    at = putVarint(frame, at + 1, sizes[i] as number);
+  }
+  frame.set(head, at);
+  at = put(frame, at + head.length, 3, first);
+  for (let i = 0; i < rest.length; i++) at = put(frame, at, 4 + i, rest[i]);
+  return frame;
+}
+
+/** One field by itself. */
+export function encodeField(number: number, field: Field): Buffer {
+  const frame = Buffer.allocUnsafe(sizeOf(field));
+  put(frame, 0, number, field);
   return frame;
 }
 
@@ -53,17 +73,26 @@ export function joinFrames(frames: readonly Buffer[]): Buffer {
   return only !== undefined && frames.length === 1 ? only : Buffer.concat(frames);
 }
 
-function writeHead(frame: Buffer, at: number, tag: number, length: number): number {
-  frame[at++] = tag;
-  let n = length;
-  while (n > 127) {
-    frame[at++] = (n & 127) | 128;
-    n >>>= 7;
-  }
-  frame[at++] = n;
-  return at;
+let last: { readonly log: string; readonly ballot: Ballot; readonly head: Uint8Array } | undefined;
+
+/** Log and ballot are mostly those of the message before. A Resign consists of just these two fields. */
+function headOf({ log, ballot }: Run): Uint8Array {
+  if (last?.log !== log || !sameBallot(last.ballot, ballot))
+    last = { log, ballot, head: Resign.encode({ log, ballot: writeBallot(ballot) }).finish() };
+  return last.head;
 }
 
-function varintSize(n: number): number {
-  return n < 128 ? 1 : n < 16384 ? 2 : n < 2097152 ? 3 : n < 268435456 ? 4 : 5;
+function sizeOf(field: Field): number {
+  if (field === undefined) return 0;
+  return 1 + (typeof field === 'number' ? varintSize(field) : varintSize(field.length) + field.length);
+}
+
+function put(frame: Buffer, at: number, number: number, field: Field): number {
+  if (field === undefined) return at;
+  const isNumber = typeof field === 'number';
+  frame[at] = isNumber ? number << 3 : lengthTag(number);
+  const end = putVarint(frame, at + 1, isNumber ? field : field.length);
+  if (isNumber) return end;
+  frame.set(field, end);
+  return end + field.length;
 }

@@ -1,6 +1,5 @@
 /** Between learners and acceptors: converts domain messages to and from frames of AcceptorService.Follow. */
 import { assertNever } from '../../base/assert.ts';
-import type { Batch } from '../../base/batch.ts';
 import type { Configuration } from '../../membership/configuration.ts';
 import type { Disks, Remembered } from '../../membership/introduction.ts';
 import type {
@@ -17,8 +16,9 @@ import type {
   ToLearner,
   Votes,
 } from '../../paxos/messages.ts';
+import { encoded } from '../encoded.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
-import { FollowRequest, FollowResponse, Votes as VotesMessage } from '../gen/synod/v1/acceptor.ts';
+import { FollowRequest, FollowResponse } from '../gen/synod/v1/acceptor.ts';
 import {
   asBuffer,
   bytesOf,
@@ -37,13 +37,12 @@ import {
   refuse,
   slotCount,
   whole,
-  writeBallot,
+  writeIdentity,
   writeOrNone,
 } from './fields.ts';
 import { readChosenAt, writeChosenAt } from './acceptor.ts';
 import { readNotice, writeConfiguration } from './configuration.ts';
-import { joinFrames, lengthTag, withValues } from './framing.ts';
-import type { Nesting } from './framing.ts';
+import { encodeField, encodeRun, joinFrames, unlessZero } from './framing.ts';
 import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
@@ -96,7 +95,7 @@ export function encodeFollowHello(hello: FollowHello): Buffer {
 }
 
 export function encodeFromLearner(messages: readonly FromLearner[]): Buffer {
-  return asBuffer(FollowRequest.encode({ hello: undefined, messages: messages.map(writeFromLearner) }).finish());
+  return asBuffer(encoded(FollowRequest, { hello: undefined, messages: messages.map(writeFromLearner) }));
 }
 
 /** Reads a learner's frame. Throws INVALID_ARGUMENT; one bad message refuses its whole frame. */
@@ -122,35 +121,24 @@ export function encodeFollowNotice(newest: Configuration): Buffer {
   return asBuffer(FollowResponse.encode(frame).finish());
 }
 
-/** One frame for all learners that want the same. `position`: the newest journal position that it depends on, −1 for none (R3). */
+/** `position`: the newest journal position that the frame depends on, −1 for none (R3). */
 export function encodeToLearner(messages: readonly ToLearnerOrTip[], position: number): Buffer {
-  let before: Uint8Array = position < 0 ? NOTHING : encodePosition(position);
-  if (messages.length === 0) return asBuffer(before);
-  const frames = messages.map((m) => {
-    const frame = m.kind === 'votes' && m.batch !== undefined ? encodeVotes(m, m.batch, before) : encodeOne(m, before);
-    before = NOTHING;
-    return frame;
-  });
-  return joinFrames(frames);
+  const before = encodeField(POSITION, writeOrNone(position));
+  return messages.length === 0
+    ? before
+    : joinFrames(messages.map((m, at) => encodeOne(m, at === 0 ? before : NOTHING)));
 }
 
-/** FollowResponse.messages, ToLearner.votes, Votes.values. */
-const VOTES: Nesting = { outer: [lengthTag(3), lengthTag(1)], values: lengthTag(5) };
-
-function encodeVotes(m: Votes, batch: Batch, before: Uint8Array): Buffer {
-  const fields = VotesMessage.encode(writeVotes({ ...m, batch: undefined })).finish();
-  return withValues(fields, batch.bytes, VOTES, before);
-}
+/** FollowResponse.position. */
+const POSITION = 2;
+/** FollowResponse.messages, ToLearner.votes. */
+const VOTES = [3, 1];
 
 function encodeOne(m: ToLearnerOrTip, before: Uint8Array): Buffer {
-  const frame = asBuffer(
-    FollowResponse.encode({ welcome: undefined, position: undefined, messages: [writeToLearner(m)] }).finish(),
-  );
-  return before.length === 0 ? frame : Buffer.concat([before, frame]);
-}
-
-function encodePosition(position: number): Uint8Array {
-  return FollowResponse.encode({ welcome: undefined, position, messages: [] }).finish();
+  if (m.kind === 'votes')
+    return encodeRun(VOTES, m, [m.count, m.batch?.bytes, unlessZero(m.watermark), writeIdentity(m.identity)], before);
+  const frame = { welcome: undefined, position: undefined, messages: [writeToLearner(m)] };
+  return Buffer.concat([before, encoded(FollowResponse, frame)]);
 }
 
 /** Reads an acceptor's frame. Throws INVALID_ARGUMENT. */
@@ -243,10 +231,8 @@ function readHeld(m: wire.Held): Held | Ended {
 
 // ── acceptor → learner ────────────────────────────────────────────────────────────────────────────────────────────────
 
-function writeToLearner(m: ToLearnerOrTip): wire.ToLearner {
+function writeToLearner(m: Exclude<ToLearnerOrTip, Votes>): wire.ToLearner {
   switch (m.kind) {
-    case 'votes':
-      return { message: { $case: 'votes', value: writeVotes(m) } };
     case 'head':
       return {
         message: {
@@ -311,18 +297,6 @@ export function writeRecordedLearner({ learner, disk }: RecordedLearner): wire.R
 
 export function readRecordedLearner({ learner, learnerDisk }: wire.RecordedLearner): RecordedLearner {
   return { learner: member(learner, 'learner'), disk: hexOf(learnerDisk, ID_BYTES, 'learner_disk') };
-}
-
-function writeVotes(m: Votes): wire.Votes {
-  return {
-    log: m.log,
-    ballot: writeBallot(m.ballot),
-    first: m.first,
-    count: m.count,
-    values: m.batch?.bytes,
-    watermark: m.watermark,
-    identities: m.identity === undefined ? [] : [bytesOf(m.identity, ID_BYTES, 'identity')],
-  };
 }
 
 function readVotes(m: wire.Votes): Votes {

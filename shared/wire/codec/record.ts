@@ -8,7 +8,7 @@ import { assertNever } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { AcceptorRecord } from '../../paxos/messages.ts';
 import type * as disk from '../gen/journal/v1/record.ts';
-import { AcceptorRecord as DiskRecord, VoteRecord as DiskVote } from '../gen/journal/v1/record.ts';
+import { AcceptorRecord as DiskRecord } from '../gen/journal/v1/record.ts';
 import { LOG_STATES } from './acceptor.ts';
 import {
   asBuffer,
@@ -16,7 +16,6 @@ import {
   hexOf,
   ID_BYTES,
   logName,
-  NOTHING,
   readBallot,
   readBatch,
   readEnum,
@@ -27,13 +26,13 @@ import {
   writeBallot,
   writeOrNone,
 } from './fields.ts';
-import { lengthTag, withValues } from './framing.ts';
-import type { Nesting } from './framing.ts';
+import { encodeRun, lengthTag, unlessZero } from './framing.ts';
 import { readRecordedLearner, writeRecordedLearner } from './learner.ts';
 
 /** The bytes of one journal entry. The batch of a vote is copied as a whole, never value by value. */
 export function encodeRecord(record: AcceptorRecord): Buffer {
-  if (record.kind === 'vote') return encodeVote(record);
+  if (record.kind === 'vote')
+    return encodeRun(VOTE, record, [record.batch.count, record.batch.bytes, unlessZero(record.watermark)]);
   return asBuffer(DiskRecord.encode({ record: write(record) }).finish());
 }
 
@@ -79,8 +78,8 @@ export function voteReader(log: string, from: number, to: number): (entry: Uint8
   };
 }
 
-/** AcceptorRecord.vote, VoteRecord.values. */
-const VOTE: Nesting = { outer: [lengthTag(2)], values: lengthTag(5) };
+/** AcceptorRecord.vote. */
+const VOTE = [2];
 
 /** The log of a vote, without decoding the rest; undefined for any other entry. */
 export function logOfVote(entry: Uint8Array): string | undefined {
@@ -93,16 +92,10 @@ export function logOfVote(entry: Uint8Array): string | undefined {
   return asBuffer(entry).toString('utf8', start, start + length);
 }
 
-function encodeVote(r: VoteRecord): Buffer {
-  return withValues(DiskVote.encode({ ...writeVote(r), values: NOTHING }).finish(), r.batch.bytes, VOTE);
-}
-
-function write(r: AcceptorRecord): NonNullable<disk.AcceptorRecord['record']> {
+function write(r: Exclude<AcceptorRecord, VoteRecord>): NonNullable<disk.AcceptorRecord['record']> {
   switch (r.kind) {
     case 'promise':
       return { $case: 'promise', value: { log: r.log, ballot: writeBallot(r.ballot), lead: r.lead } };
-    case 'vote':
-      return { $case: 'vote', value: writeVote(r) };
     case 'resign':
       return { $case: 'resign', value: { log: r.log, ballot: writeBallot(r.ballot) } };
     case 'any':
@@ -182,17 +175,6 @@ function readVote(r: disk.VoteRecord): VoteRecord {
     first: r.first,
     batch: readBatch(r.first, r.count, r.values, 'vote'),
     watermark: whole(r.watermark, 'watermark'),
-  };
-}
-
-function writeVote(r: VoteRecord): disk.VoteRecord {
-  return {
-    log: r.log,
-    ballot: writeBallot(r.ballot),
-    first: r.first,
-    count: r.batch.count,
-    values: r.batch.bytes,
-    watermark: r.watermark,
   };
 }
 

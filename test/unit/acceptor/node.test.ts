@@ -76,7 +76,6 @@ describe('R3: nothing leaves before what it depends on is durable', () => {
     const rig = await NodeRig.start();
     await rig.handle(question);
     expect(rig.kinds()).toEqual(['tip']);
-    expect(rig.flushes).toBe(1);
   });
 
   test('the journal is trimmed only after the floor is durable', async () => {
@@ -382,5 +381,5 @@ test.each([
   for (const id of ids) rig.node.post({ kind: 'question', from: 'l', message: { kind: 'tip?', log: LOG, id } });
   await rig.settle();
   expect(rig.sent).toMatchObject(ids.map((id) => ({ message: { message: { id } } })));
-  expect(rig.flushes).toBe(ticks);
+  expect(rig.turns).toBe(ticks);
 });

@@ -47,7 +47,7 @@ async function started(limits: Partial<SpaceLimits> = {}, queueBytes = Infinity)
       proposers: {
         reply: (_, message) => void answers.push(message.kind === 'rejected' ? message.reason : message.kind),
       },
-      learners: { reply: nothing, publish: nothing, flush: nothing },
+      learners: { reply: nothing, publish: nothing },
       soon: queueMicrotask,
       ask: () => Promise.reject(new Error('it is alone')),
       saveRoster: () => Promise.resolve(),

@@ -88,7 +88,7 @@ export class NodeRig<J extends Journal = HeldJournal> {
   readonly node: AcceptorNode;
   readonly sent: Sent[] = [];
   readonly fatal: unknown[] = [];
-  flushes = 0;
+  turns = 0;
   #soon: (() => void)[] = [];
 
   private constructor(journal: J, machine: Acceptor, space: JournalSpace) {
@@ -98,14 +98,14 @@ export class NodeRig<J extends Journal = HeldJournal> {
     this.node = new AcceptorNode(machine, journal, {
       now: () => this.now,
       random: () => 0.5,
-      soon: (callback) => void this.#soon.push(callback),
+      soon: (callback) => {
+        this.turns++;
+        this.#soon.push(callback);
+      },
       onFatal: (error) => void this.fatal.push(error),
       loads: acceptorLimits().loads,
       hasTime: () => this.hasTime,
       send: (message, position) => void this.sent.push({ message, position }),
-      flush: () => {
-        this.flushes++;
-      },
       note: () => undefined,
     });
   }
