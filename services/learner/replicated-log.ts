@@ -206,7 +206,7 @@ class SessionLog {
   /** Where the next stream goes. */
   #preferred: number | undefined;
   /** The proposer that failed last. It is not moved to for a while, even if it leads: others forward to it. */
-  #failed: { readonly proposer: number; readonly at: number } | undefined;
+  #failed: { readonly proposer: number; readonly until: number } | undefined;
   /** Streams in a row that failed before their welcome. */
   #refusals = 0;
   /** How long the proposer has owed an answer. It is summed up tick by tick, so that a pause of this process does not count. */
@@ -224,7 +224,7 @@ class SessionLog {
     this.#log = log;
     this.#ports = ports;
     this.#backoff = new Backoff(timing.backoffMsMin, timing.roundMs, random);
-    this.#roundTrip = new RoundTrip(timing);
+    this.#roundTrip = new RoundTrip({ ...timing, roundMs: timing.roundMs / 4 });
     this.#session = this.#newSession();
   }
 
@@ -409,8 +409,8 @@ class SessionLog {
   /** Any proposer forwards to the leader, so going there only saves a hop. */
   #follow(link: Link, leader: number | undefined): void {
     if (leader === undefined || leader === link.proposer) return;
-    const { clock, timing, proposers } = this.#ports;
-    const hasFailed = this.#failed?.proposer === leader && clock.now() - this.#failed.at < timing.stallMs;
+    const { clock, proposers } = this.#ports;
+    const hasFailed = this.#failed?.proposer === leader && clock.now() < this.#failed.until;
     if (hasFailed || !proposers.reachable().includes(leader)) return;
     this.#preferred = leader;
     this.#close();
@@ -419,7 +419,9 @@ class SessionLog {
 
   #onBroken({ proposer, isWelcome }: Link, error: SynodError): void {
     this.#trouble = error.message;
-    this.#failed = { proposer, at: this.#ports.clock.now() };
+    const { clock, timing } = this.#ports;
+    // One that has served this stream may only have been slow for a moment.
+    this.#failed = { proposer, until: clock.now() + (isWelcome ? timing.tickMs : timing.stallMs) };
     this.#preferred = proposer + 1;
     this.#close();
     this.#refusals = isWelcome || isTransient(error) ? 0 : this.#refusals + 1;
@@ -562,7 +564,8 @@ class SessionLog {
     const { roundMs, stallMs } = this.#ports.timing;
     // Round trips of small commands say nothing of large ones, and sending those again only makes the cluster slower.
     const bulkMs = roundMs * Math.floor(this.#sentBytes / LIMITS.batchBytesMax);
-    const limitMs = Math.min(this.#roundTrip.timeoutMs * 2 ** this.#silences + bulkMs, stallMs);
+    // At least half a round, so that the commands are at the next proposer when that one takes over from a silent leader.
+    const limitMs = Math.min(2 * this.#roundTrip.timeoutMs * 2 ** this.#silences + bulkMs, stallMs);
     if (this.#silentMs <= limitMs) return;
     this.#silences = Math.min(this.#silences + 1, 2);
     const message = `proposer ${link.proposer} answered nothing within ${Math.round(limitMs)} ms`;

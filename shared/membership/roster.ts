@@ -140,6 +140,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #proven = false;
   /** Acceptors with a different roster. */
   readonly #foreigners = new Set<number>();
+  /** Acceptors that have introduced themselves to this start. */
+  readonly #askers = new Set<number>();
   readonly #answered = new Set<number>();
   /** Acceptors with a durable record of this start, and the time of the first such reply; before it, that of the start. */
   readonly #witnesses = new Set<number>();
@@ -250,6 +252,9 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const objection = asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker) : this.#learnFrom(asker, out);
     if (objection === undefined) {
       this.#rememberAsker(asker);
+      // The last question to it may have come before it began.
+      if (!this.#askers.has(asker.acceptor) && !this.#answered.has(asker.acceptor)) this.#askAt.delete(asker.acceptor);
+      this.#askers.add(asker.acceptor);
       // R3: the reply contains only durable state, and waits for what this question has changed.
       this.#held.push({ token, asker, version: this.#version });
       return this.#release(out);

@@ -44,7 +44,7 @@ export interface AcceptorOptions {
 }
 
 export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
-  graceMs: 400,
+  graceMs: 250,
   overrideMs: 10_000,
   holders: 2,
   trimMs: 1_000,

@@ -55,8 +55,8 @@ export interface ProposerOptions {
 
 export const PROPOSER_DEFAULTS: ProposerOptions = {
   heartbeatMs: 100,
-  silenceMsMin: 450,
-  silenceMsMax: 600,
+  silenceMsMin: 300,
+  silenceMsMax: 400,
   timeoutMs: 500,
   resendMs: 200,
   fastMs: 200,

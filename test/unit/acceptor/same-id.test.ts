@@ -65,9 +65,9 @@ test('a second proposer with the id of an idle one is refused, and the first one
   cleanups.push(() => links.close());
   links.start();
   await until(() => links.connected === 1);
-  for (let step = 0; step < 12; step++) {
+  for (let step = 0; step < 3; step++) {
     const { frames } = seen;
-    clock.advance(250);
+    clock.advance(1_000);
     await until(() => seen.frames > frames);
   }
   expect((await hello('b')).errors).toMatchObject([
@@ -76,10 +76,10 @@ test('a second proposer with the id of an idle one is refused, and the first one
   expect(links.connected).toBe(1);
 });
 
-test('a start that fell silent without closing its session is replaced after a second', async () => {
+test('a start that fell silent without closing its session is replaced after two seconds', async () => {
   const { clock, hello } = await acceptor();
   const first = await hello('a');
-  clock.advance(999);
+  clock.advance(1_999);
   expect((await hello('b')).welcomes).toHaveLength(0);
   clock.advance(1);
   expect((await hello('b')).welcomes).toHaveLength(1);

@@ -129,7 +129,7 @@ test('commands leave together, and each is answered where it is applied, without
 
 test.each([
   ['breaks', (rig: Rig) => rig.break()],
-  ['stays silent', (rig: Rig) => rig.pass(700)],
+  ['stays silent', (rig: Rig) => rig.pass(400)],
 ])('if a stream %s, its commands go unchanged to the next proposer, as retries', async (_, fault) => {
   const { rig } = await sent();
   await fault(rig);
@@ -148,7 +148,7 @@ test('large commands get more time before they are sent again', async () => {
   const rig = new Rig();
   for (let i = 0; i < 4; i++) rig.execute(new Uint8Array(1024 * 1024));
   await rig.welcome();
-  await rig.pass(2_400);
+  await rig.pass(2_150);
   expect(rig.streams[0]!.isClosed).toBe(false);
   await rig.pass(300);
   expect(rig.streams[0]!.isClosed).toBe(true);

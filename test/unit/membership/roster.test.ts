@@ -348,6 +348,9 @@ describe('questions', () => {
     const a = new Bench(1)
       .start(stored(COMPLETE, 4, [known]))
       .feed({ kind: 'asked', introduction: intro(2, COMPLETE), token: 4 });
+    // The asker has not answered yet, so it is asked at once; but only the first time.
+    expect(a.effects.map((e) => e.kind)).toEqual(['reply', 'ask']);
+    a.feed({ kind: 'asked', introduction: intro(2, COMPLETE), token: 5 });
     expect(a.effects.map((e) => e.kind)).toEqual(['reply']);
   });
 

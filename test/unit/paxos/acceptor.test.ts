@@ -229,9 +229,9 @@ describe('a leader’s grace', () => {
     return a;
   };
 
-  test('refuses a Prepare from another while the leader was heard within 400 ms, and names the leader', () => {
+  test('refuses a Prepare from another while the leader was heard within 250 ms, and names the leader', () => {
     const a = led();
-    a.now += 399;
+    a.now += 249;
     const no = refusal(a.answer(prepare(classic(2, 2))));
     expect([no.reason, no.leader, no.state]).toEqual(['led', 1, 'led']);
     a.now += 1;
@@ -240,9 +240,9 @@ describe('a leader’s grace', () => {
 
   test('is renewed by anything that the leader says', () => {
     const a = led();
-    a.now += 300;
+    a.now += 200;
     a.ask({ kind: 'alive' }, owner(1));
-    a.now += 300;
+    a.now += 200;
     expect(refusal(a.answer(prepare(classic(2, 2)))).reason).toBe('led');
   });
 

@@ -182,10 +182,10 @@ describe('heartbeats', () => {
     expect(election.ledBy('x')).toBeUndefined();
   });
 
-  test('that stop for a random 450 to 600 ms make the peer silent, and hand back what it led', () => {
+  test('that stop for a random 300 to 400 ms make the peer silent, and hand back what it led', () => {
     for (const [random, silence] of [
-      [0, 450],
-      [0.999, 600],
+      [0, 300],
+      [0.999, 400],
     ] as const) {
       const c = context(1);
       c.random = random;

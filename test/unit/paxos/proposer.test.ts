@@ -454,7 +454,7 @@ describe('failover', () => {
   test('silence makes a candidate of the next in line', () => {
     const rig = two();
     rig.peer(2, { kind: 'led-change', full: false, added: [{ log: 'a', ballot: classic(1, 2) }], removed: [] });
-    rig.tick(500);
+    rig.tick(325);
     expect(rig.take('prepare')).toEqual([]);
     rig.tick(50);
     expect(rig.take('prepare').map((p) => p.log)).toEqual(['a']);

@@ -18,7 +18,7 @@ export interface LedLog {
   ballot: Ballot | undefined;
 }
 
-/** After a random 450 to 600 ms without one, the receiver campaigns for the logs that the sender led. */
+/** After a random 300 to 400 ms without one, the receiver campaigns for the logs that the sender led. */
 export interface Heartbeat {
   proposer: number;
   /** 8 bytes. */
