@@ -17,7 +17,7 @@ import { Refusal } from '../../../shared/kv/errors.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { boundsOf, eventAt, keyValue } from '../../../shared/kv/reading.ts';
 import type { Event } from '../../../shared/kv/rows.ts';
-import { orEncoded } from '../../../shared/wire/encoded.ts';
+import { encoded, orEncoded } from '../../../shared/wire/encoded.ts';
 import { Event_EventType } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event as SentEvent } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
@@ -39,6 +39,7 @@ const METHODS = { watch: orEncoded(watch) };
 /** Stands for no watch, and for all of a stream. */
 const NO_WATCH = -1n;
 const NOTHING = new Uint8Array(0);
+const NO_ANSWER = WatchResponse.create();
 /** Longer answers are encoded for each watch, so that none of them stays in memory. */
 const SHARED_BYTES_MAX = 64 * 1024;
 /** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
@@ -75,7 +76,8 @@ interface Sending {
 }
 
 export function watchService(store: ServedStore): ServedService {
-  const latest = new LatestAnswer();
+  // One for each combination of `prev_kv` and `fragment`.
+  const latest = Array.from({ length: 4 }, () => new LatestEvents());
   return service(METHODS, {
     watch: (stream) => {
       store.leader.add(stream);
@@ -96,36 +98,38 @@ export function watchService(store: ServedStore): ServedService {
   });
 }
 
-/**
- * The latest changes that a watch was told, encoded: mostly, others with the same id on other streams are told the
- * same.
- */
-class LatestAnswer {
-  /** Each store has one, and thousands of small events take megabytes. */
-  #events = new WeakRef<readonly Event[]>([]);
-  #watchId = NO_WATCH;
-  #revision = 0n;
-  #encoded: readonly Buffer[] = [];
+/** The latest events that a watch was told, encoded: mostly, many others are told the same. */
+class LatestEvents {
+  /** Each store has some of these, and thousands of small events take megabytes. */
+  #told = new WeakMap<Event, Told>();
 
-  of(events: readonly Event[], answers: () => WatchResponse[], watchId: bigint, revision: bigint): readonly Buffer[] {
-    const latest = this.#events.deref();
-    const isSame =
-      watchId === this.#watchId &&
-      revision === this.#revision &&
-      events.length === latest?.length &&
-      events.every((event, at) => event === latest[at]);
-    if (isSame) return this.#encoded;
-    const encoded = answers().map((answer) => watch.responseSerialize(answer));
-    if (encoded.reduce((sum, { length }) => sum + length, 0) <= SHARED_BYTES_MAX)
-      [this.#events, this.#watchId, this.#revision, this.#encoded] = [new WeakRef(events), watchId, revision, encoded];
-    return encoded;
+  /** `encode` may depend on nothing but the events, the revision, and what all users of this have in common. */
+  of(events: readonly Event[], revision: number, encode: () => Part[]): readonly Part[] {
+    const first = events[0] as Event;
+    const told = this.#told.get(first);
+    if (
+      told?.revision === revision &&
+      told.events.length === events.length &&
+      told.events.every((event, at) => event === events[at])
+    )
+      return told.parts;
+    const parts = encode();
+    if (parts.reduce((sum, { list }) => sum + list.length, 0) <= SHARED_BYTES_MAX)
+      this.#told = new WeakMap([[first, { events, revision, parts }]]);
+    return parts;
   }
+}
+
+interface Told {
+  readonly events: readonly Event[];
+  readonly revision: number;
+  readonly parts: readonly Part[];
 }
 
 class WatchStream {
   readonly #store: ServedStore;
   readonly #stream: Stream<Answer>;
-  readonly #latest: LatestAnswer;
+  readonly #latest: readonly LatestEvents[];
   readonly #open = new Map<string, Open>();
   #nextId = 0n;
   /** Somebody waits to hear that all watches are up to date. */
@@ -137,7 +141,7 @@ class WatchStream {
   #isFull = false;
   #sending: Sending | undefined;
 
-  constructor(store: ServedStore, stream: Stream<Answer>, latest: LatestAnswer) {
+  constructor(store: ServedStore, stream: Stream<Answer>, latest: readonly LatestEvents[]) {
     this.#latest = latest;
     this.#store = store;
     this.#stream = stream;
@@ -229,6 +233,7 @@ class WatchStream {
   #watcher(id: bigint, request: WatchCreateRequest): Watcher {
     const { prevKv, fragment } = request;
     const key = idKey(id);
+    const latest = this.#latest[Number(prevKv) + 2 * Number(fragment)] as LatestEvents;
     // Whatever the request holds, no more than this is kept of it. No closure here may use `request`, because all of
     // them would keep it.
     const noPuts = request.filters.includes(Filter.NOPUT);
@@ -247,14 +252,12 @@ class WatchStream {
         if (open.largeBytes > 0)
           return this.#sendPart(open, listsOf(toSent(events, previous)), revision, fragment, isPart);
         if (events.length === 0) return;
-        const answers = (): WatchResponse[] => {
-          return partsOf(toSent(events, previous), revision, fragment).map(({ upTo, ...part }) =>
-            this.#answer({ watchId: id, ...part }, upTo),
-          );
-        };
-        const isShared = !prevKv && !fragment;
-        for (const answer of isShared ? this.#latest.of(events, answers, id, BigInt(revision)) : answers())
-          this.#write(answer);
+        for (const part of latest.of(events, revision, () => partsOf(toSent(events, previous), revision, fragment))) {
+          // Most streams begin with the same id.
+          if (part.sent?.id !== id)
+            part.sent = { id, answer: Buffer.concat([this.#headOf(id, part.upTo, part.fragment), part.list]) };
+          this.#write(part.sent.answer);
+        }
       },
       measure: (events, revision, rows) => {
         const open = this.#open.get(key);
@@ -275,9 +278,7 @@ class WatchStream {
   /** A message is the sum of its fields, so it can leave in pieces once its length is known. */
   #sendPart(open: Open, lists: readonly Uint8Array[], revision: number, asFragments: boolean, isPart: boolean): void {
     const stream = this.#stream;
-    const headOf = (fragment: boolean): Buffer =>
-      watch.responseSerialize(this.#answer({ watchId: open.id, fragment }, revision));
-    const head = this.#sending === undefined && !asFragments ? headOf(false) : undefined;
+    const head = this.#sending === undefined && !asFragments ? this.#headOf(open.id, revision, false) : undefined;
     const length = (head?.length ?? 0) + open.largeBytes;
     const sending = (this.#sending ??= { open, length, missingBytes: open.largeBytes, later: [] });
     stream.pause();
@@ -285,7 +286,7 @@ class WatchStream {
     for (const list of lists) {
       sending.missingBytes -= list.length;
       this.#isFull = asFragments
-        ? !stream.send(Buffer.concat([headOf(sending.missingBytes > 0), list]))
+        ? !stream.send(Buffer.concat([this.#headOf(open.id, revision, sending.missingBytes > 0), list]))
         : !stream.sendPiece(list, sending.length);
     }
     if (isPart) return;
@@ -295,6 +296,11 @@ class WatchStream {
     for (const answer of sending.later) this.#write(answer);
     this.#resumeWatches();
     stream.resume();
+  }
+
+  /** An answer without its events, encoded. */
+  #headOf(watchId: bigint, revision: number, fragment: boolean): Uint8Array {
+    return encoded(WatchResponse, this.#answer({ watchId, fragment }, revision));
   }
 
   /** Only the end of the stream takes back a part of a revision. Its client then asks again, and hears why. */
@@ -383,17 +389,8 @@ class WatchStream {
   }
 
   #answer(response: Partial<WatchResponse>, revision?: number): WatchResponse {
-    return {
-      header: this.#store.header(revision === undefined ? undefined : BigInt(revision)),
-      watchId: 0n,
-      created: false,
-      canceled: false,
-      compactRevision: 0n,
-      cancelReason: '',
-      fragment: false,
-      events: [],
-      ...response,
-    };
+    const header = this.#store.header(revision === undefined ? undefined : BigInt(revision));
+    return { ...NO_ANSWER, header, ...response };
   }
 }
 
@@ -433,18 +430,22 @@ function oneToSent(event: Event, rows: ReadableRows | undefined): SentEvent {
 
 /** The events as encoded fields of answers, in lists that fit into one. */
 function listsOf(events: readonly SentEvent[]): Uint8Array[] {
-  const empty = WatchResponse.create();
-  return packed(events.map((event) => [event])).map((list) =>
-    WatchResponse.encode({ ...empty, events: list }).finish(),
-  );
+  return packed(events.map((event) => [event])).map(listOf);
+}
+
+function listOf(events: SentEvent[]): Uint8Array {
+  return encoded(WatchResponse, { ...NO_ANSWER, events });
 }
 
 interface Part {
-  readonly events: SentEvent[];
+  /** Its events, encoded. */
+  readonly list: Uint8Array;
   /** The revision for its header. A client may go on after it, so it covers no event of a later answer. */
   readonly upTo: number;
   /** The next part has more of the same revision. */
   readonly fragment: boolean;
+  /** The whole answer, as the last watch got it. */
+  sent?: { readonly id: bigint; readonly answer: Buffer };
 }
 
 /**
@@ -455,7 +456,7 @@ function partsOf(events: readonly SentEvent[], revision: number, takesFragments:
   return packed(byRevision(events)).flatMap((whole, at, all) => {
     const upTo = at === all.length - 1 ? revision : Number(whole.at(-1)?.kv?.modRevision);
     const parts = takesFragments ? packed(whole.map((event) => [event])) : [whole];
-    return parts.map((part, index) => ({ events: part, upTo, fragment: index < parts.length - 1 }));
+    return parts.map((part, index) => ({ list: listOf(part), upTo, fragment: index < parts.length - 1 }));
   });
 }
 

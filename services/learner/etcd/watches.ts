@@ -253,7 +253,7 @@ export class Watches {
       let bytes = 0;
       const over = wanted.find((event) => (bytes += sizeOf(event, watcher, rows)) > TAKEN_BYTES_MAX);
       const below = over?.revision ?? marks[0]?.revision ?? history.upTo + 1;
-      const events = wanted.filter(({ revision }) => revision < below);
+      const events = below > history.upTo ? wanted : wanted.filter(({ revision }) => revision < below);
       watch.next = below;
       if (events.length > 0) this.#hand(watch, () => watcher.take(events, below - 1, rows, false));
       else if (watch.state === 'behind') {
@@ -355,6 +355,7 @@ export class Watches {
   }
 
   #set(watch: Watch, state: Watch['state']): void {
+    if (state === 'synced' && watch.state === 'synced') return;
     watch.state = state;
     this.#behind.delete(watch);
     if (state === 'behind') this.#behind.add(watch);

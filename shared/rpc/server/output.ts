@@ -6,8 +6,11 @@ import type { ServerLimits } from './limits.ts';
 import type { Permit } from '../../base/budget.ts';
 
 const BUFFER_BYTES = 64 * 1024;
-const POOL_BUFFERS_MAX = 256;
-const pool: Buffer[] = [];
+/** The first buffer of a tick. One event may go to thousands of connections, each of which then holds one. */
+const SMALL_BYTES = 1024;
+/** Buffers that can be used again, and how many of them are kept. */
+const LARGE = { bytes: BUFFER_BYTES, most: 192, free: [] as Buffer[] };
+const SMALL = { bytes: SMALL_BYTES, most: 4_096, free: [] as Buffer[] };
 
 /** Bytes before a message: whether it is compressed, and its length. */
 export const PREFIX_BYTES = 5;
@@ -101,7 +104,7 @@ export class Output {
     const buffer = this.#begin(PREFIX_BYTES + message.length, FRAME.data, 0, stream);
     buffer[this.#at++] = 0;
     this.#uint32(message.length);
-    message.copy(buffer, this.#at);
+    buffer.set(message, this.#at);
     this.#at += message.length;
   }
 
@@ -125,7 +128,7 @@ export class Output {
     this.#at = 0;
     this.#buffer = undefined;
     this.#count();
-    if (this.#isPlain && this.#socket.writableLength === 0 && pool.length < POOL_BUFFERS_MAX) pool.push(buffer);
+    if (this.#isPlain && this.#socket.writableLength === 0) giveBack(buffer);
   }
 
   readonly #onWritten = (): void => {
@@ -142,7 +145,7 @@ export class Output {
 
   #begin(length: number, type: number, flags: number, stream: number): Buffer {
     if (this.#at + HEAD_BYTES + length > BUFFER_BYTES) this.flushAll();
-    const buffer = (this.#buffer ??= pool.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
+    const buffer = this.#bufferFor(this.#at + HEAD_BYTES + length);
     let at = this.#at;
     buffer[at++] = length >>> 16;
     buffer[at++] = length >>> 8;
@@ -152,6 +155,18 @@ export class Output {
     this.#at = at;
     this.#uint32(stream);
     return buffer;
+  }
+
+  #bufferFor(bytes: number): Buffer {
+    const before = this.#buffer;
+    if (before !== undefined && bytes <= before.length) return before;
+    const pool = bytes <= SMALL_BYTES ? SMALL : LARGE;
+    this.#buffer = pool.free.pop() ?? Buffer.allocUnsafeSlow(pool.bytes);
+    if (before !== undefined) {
+      this.#buffer.set(before);
+      giveBack(before);
+    }
+    return this.#buffer;
   }
 
   #uint32(value: number): void {
@@ -179,6 +194,11 @@ export function framed(message: Buffer, form: 'plain' | 'compressed' = 'plain'):
   out.writeUInt32BE(message.length, 1);
   message.copy(out, PREFIX_BYTES);
   return out;
+}
+
+function giveBack(buffer: Buffer): void {
+  const { free, most } = buffer.length === SMALL_BYTES ? SMALL : LARGE;
+  if (free.length < most) free.push(buffer);
 }
 
 export function prefixOf(length: number): Buffer {

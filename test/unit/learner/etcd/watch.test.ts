@@ -45,6 +45,34 @@ async function afterDeletion(fragment: boolean) {
   return { stream, heard, change, ask, readUntil };
 }
 
+test('watches that are told the same events each get their own id, and the values before only if they ask', async () => {
+  const { node } = await new StoreLog(new ManualClock()).join(1);
+  const put = (value: string): Promise<unknown> =>
+    node.submit(Request.fromPartial({ request: { $case: 'put', value: { key: utf8('k'), value: utf8(value) } } }));
+  await put('old');
+  const heard: WatchResponse[] = [];
+  const stream = new MemoryStream<Buffer | WatchResponse, WatchRequest>({
+    onReceived: (answer) => heard.push(Buffer.isBuffer(answer) ? WatchResponse.decode(answer) : answer),
+  }).open(watchService(servedStore(node)).handlers['watch'] as never);
+  for (const watchId of [1n, 2n, 3n, 4n]) {
+    const value = { ...ALL, watchId, prevKv: watchId % 2n === 0n };
+    stream.write(WatchRequest.fromPartial({ requestUnion: { $case: 'createRequest', value } }));
+  }
+  await until(() => heard.length === 4);
+  await put('newer');
+  expect(
+    heard
+      .slice(4)
+      .map(({ watchId, events }) => [watchId, events[0]?.kv?.value.length, events[0]?.prevKv?.value.length]),
+  ).toEqual([
+    [1n, 5, undefined],
+    [2n, 5, 3],
+    [3n, 5, undefined],
+    [4n, 5, 3],
+  ]);
+  stream.cancel();
+});
+
 test.each([false, true])('a large revision is paced, and other answers wait (fragment: %s)', async (fragment) => {
   const { heard, ask, readUntil } = await afterDeletion(fragment);
   ask('createRequest', { key: utf8('other'), watchId: 3n });
