@@ -105,6 +105,13 @@ export function numberAt(bytes: Uint8Array, at: number): number {
   return uint32At(bytes, at) * 4_294_967_296 + uint32At(bytes, at + 4);
 }
 
+/** FNV-1a, as a signed number of 32 bits. Checksums on disk begin with it, so it must not change. */
+export function fnv1a(bytes: Uint8Array): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
+  return hash;
+}
+
 /** A character for each byte: such texts have the order of their byte strings, and are compared and looked up much faster. */
 export function textOfBytes(bytes: Uint8Array): string {
   // Not spread, which takes five times as long. Engines allow some ten thousand arguments.

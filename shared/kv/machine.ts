@@ -71,6 +71,7 @@ const ALARMS_MAX = 100;
 
 export const store: StateMachine = {
   version: STORE_VERSION,
+  isCareful: true,
 
   check(bytes) {
     return Command.encode(readCommand(bytes)).finish();

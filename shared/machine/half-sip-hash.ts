@@ -6,20 +6,20 @@
 const [K0, K1] = [0x03020100, 0x07060504];
 
 /**
- * Hashes the four bytes of `head`, then `middle` with zeros up to a multiple of four bytes, then `tail`. Writes the result into `out`.
+ * Hashes the four bytes of `head`, then `middle` from position `from` on, with zeros up to a multiple of four bytes, then `tail`. Writes the result into `out`.
  * All words are little-endian. It is one loop, so that the state stays in registers.
  */
-export function halfSipHash(head: number, middle: Uint8Array, tail: Uint8Array, out: Int32Array): void {
+export function halfSipHash(head: number, middle: Uint8Array, from: number, tail: Uint8Array, out: Int32Array): void {
   let v0 = K0;
   let v1 = K1 ^ 0xee;
   let v2 = K0 ^ 0x6c796765;
   let v3 = K1 ^ 0x74656462;
-  const tailAt = (middle.length + 3) & ~3;
+  const tailAt = (middle.length - from + 3) & ~3;
   const lastAt = tailAt + (tail.length & ~3);
   // Two more steps after the last word give the two words of the result.
   for (let at = -4; at <= lastAt + 8; at += 4) {
     let word = 0;
-    if (at < tailAt) word = at < 0 ? head : wordAt(middle, at);
+    if (at < tailAt) word = at < 0 ? head : wordAt(middle, from + at);
     else if (at < lastAt) word = wordAt(tail, at - tailAt);
     else if (at === lastAt) word = wordAt(tail, at - tailAt) | ((4 + tailAt + tail.length) << 24);
     else if (at === lastAt + 4) v2 ^= 0xee;

@@ -3,6 +3,7 @@
  * value, however many rows there are. It covers key and value as the state machine sees them, not how they are stored. It finds bugs and
  * damage, and does not protect against somebody who chooses the rows. Sums are saved and compared, so neither function may change.
  */
+import { sha256 } from '../base/sha256.ts';
 import { halfSipHash } from './half-sip-hash.ts';
 import type { Row } from './state-machine.ts';
 
@@ -11,6 +12,9 @@ import type { Row } from './state-machine.ts';
  * begins the other (`OpenSession.beginsFingerprint`), because all learners must change at the same slot.
  */
 export type SumVersion = 1 | 2;
+
+/** In version 2, a value of this size is hashed by its SHA-256, which the processor computes faster. */
+const LONG_BYTES = 2_048;
 
 const hashed = new Int32Array(2);
 
@@ -37,22 +41,20 @@ export class RowSum {
     return this.#low;
   }
 
-  add(row: Row): void {
-    this.#count(row, 1);
+  add({ key, value }: Row): void {
+    this.count(key, 0, value, 1);
   }
 
-  remove(row: Row): void {
-    this.#count(row, -1);
-  }
-
-  #count({ key, value }: Row, sign: 1 | -1): void {
-    if (this.version === 1) {
-      this.#high = (this.#high + sign * hash(key, value, A)) >>> 0;
-      this.#low = (this.#low + sign * hash(key, value, B)) >>> 0;
-      return;
-    }
+  /** Adds a row, or removes it if the sign is −1. Its key begins at position `keyAt`. */
+  count(key: Uint8Array, keyAt: number, value: Uint8Array, sign: 1 | -1): void {
     // With the length of the key, so that bytes cannot move between key and value unnoticed.
-    halfSipHash(key.length, key, value, hashed);
+    const length = key.length - keyAt;
+    if (this.version === 1) {
+      const own = keyAt === 0 ? key : key.subarray(keyAt);
+      hashed[0] = hash(own, value, A);
+      hashed[1] = hash(own, value, B);
+    } else if (value.length < LONG_BYTES) halfSipHash(length, key, keyAt, value, hashed);
+    else halfSipHash(~length, key, keyAt, sha256(value), hashed);
     this.#high = (this.#high + sign * (hashed[0] ?? 0)) >>> 0;
     this.#low = (this.#low + sign * (hashed[1] ?? 0)) >>> 0;
   }

@@ -55,6 +55,8 @@ export const ROW_VALUE_BYTES_MAX = 64 * 1024 * 1024;
 export interface StateMachine {
   /** The newest version of commands that it understands, from 1. Raise it with every new kind of command. Default 1. */
   readonly version?: number;
+  /** It changes no array that it got or gave, so they need not be copied. For Synod's own machines. */
+  readonly isCareful?: boolean;
 
   /**
    * Turns what a client sent into the command that enters the log, at the learner that was asked. Everything that must not differ between
@@ -78,12 +80,15 @@ export interface StateMachine {
   read(question: Uint8Array, rows: ReadableRows): Uint8Array;
 }
 
-/**
- * A copy of the bytes that a state machine gave: it may use its array again. Throws if it gave something else, such as the promise of an
- * `async` method, which no log can wait for.
- */
+/** A copy of the bytes that a state machine gave: it may use its array again. Throws as `requireBytes`. */
 export function bytesOfMachine(given: unknown, what: string): Uint8Array {
-  if (given instanceof Uint8Array) return briefCopy(given);
+  requireBytes(given, what);
+  return briefCopy(given);
+}
+
+/** Throws if a state machine gave something else, such as the promise of an `async` method, which no log can wait for. */
+export function requireBytes(given: unknown, what: string): asserts given is Uint8Array {
+  if (given instanceof Uint8Array) return;
   const isPromise = given instanceof Promise;
   // Nobody else hears it if that promise is rejected.
   if (isPromise) given.catch(() => undefined);

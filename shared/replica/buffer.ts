@@ -2,20 +2,22 @@
  * Rows whose latest changes are in memory only. All reads go through the buffer, so a change can be read at once; the disk follows, one
  * transaction at a time. Answers therefore do not wait for a disk that has space: what was chosen is durable at the acceptors.
  */
-import { after, copyOf } from '../base/bytes.ts';
-import { textOfKey } from '../base/key-text.ts';
+import { after, fnv1a } from '../base/bytes.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, Effort, merge } from './changes.ts';
+import { KeptRows } from './kept.ts';
 import type { Amount, Change, Rows, RowSnapshot } from './rows.ts';
 import type { Shortage } from './types.ts';
-
-/** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
-const KEPT = { rows: 8_192, bytes: 1_024 };
 
 /** A look at the disk takes too long for each small command, so there is one after so many bytes of changes. */
 const UNCHECKED_BYTES = 64 * 1024;
 /** While so many bytes are being saved, nobody can tell what space will be left afterwards. */
 const LARGE_SAVE_BYTES = 4 * 1024 * 1024;
+
+export interface Readable extends Pick<RowBuffer, 'range' | 'pass' | 'effort'> {
+  /** `hash`: `fnv1a` of the key. `mayKeep`: false for a row that nobody is likely to read again. */
+  get(key: Uint8Array, hash?: number, mayKeep?: boolean): Uint8Array | undefined;
+}
 
 export class RowBuffer {
   /** Shared by all reads of rows, snapshots included. Nobody else can reset it within a step of one of them. */
@@ -27,22 +29,22 @@ export class RowBuffer {
   #leaving = new Changes();
   /** The bytes of `#fresh` when the disk last had space for them; negative if that was before they began. */
   #checkedBytes = 0;
-  /** Rows as they were read from disk, by the texts of their keys; null for one that is not there. */
-  readonly #kept = new Map<string, Uint8Array | null>();
+  readonly #kept: KeptRows;
 
-  /**
-   * The same rows for whoever only reads, and asks for the same ones again and again: small rows that `get` finds on disk are kept in
-   * memory. Only for rows that change through `put` alone. Commands read the disk, and so notice damage to it.
-   */
-  readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass' | 'effort'> = {
+  /** The same rows, from memory if they were read before. Only for rows that change through `put` alone. */
+  readonly cached: Readable = {
     effort: this.effort,
-    get: (key) => this.#getAndKeep(key),
+    get: (key, hash = fnv1a(key), mayKeep = true) => {
+      const change = this.#changeOf(key, hash);
+      return change === undefined ? this.#kept.get(key, hash, mayKeep) : change.value;
+    },
     range: (from, below) => this.range(from, below),
     pass: (from, below, most) => this.pass(from, below, most),
   };
 
   constructor(rows: Rows) {
     this.#rows = rows;
+    this.#kept = new KeptRows(rows);
   }
 
   /** Approximate memory of the changes that are not committed yet, in bytes. */
@@ -66,33 +68,18 @@ export class RowBuffer {
   }
 
   /** Writes a row, or removes it if the value is undefined. Neither key nor value may change afterwards. */
-  put(key: Uint8Array, value: Uint8Array | undefined): void {
-    const text = textOfKey(key);
-    this.#kept.delete(text);
-    this.#fresh.put(key, value, text);
+  put(key: Uint8Array, value: Uint8Array | undefined, hash = fnv1a(key)): void {
+    this.#fresh.put(key, value, hash);
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const change = this.#changeOf(textOfKey(key));
+    const change = this.#changeOf(key, fnv1a(key));
     return change === undefined ? this.#rows.get(key) : change.value;
   }
 
   /** The latest change of a row that is not on disk yet. */
-  #changeOf(text: string): Change | undefined {
-    return this.#fresh.get(text) ?? this.#leaving.get(text);
-  }
-
-  #getAndKeep(key: Uint8Array): Uint8Array | undefined {
-    const text = textOfKey(key);
-    const kept = this.#kept.get(text);
-    if (kept !== undefined) return kept ?? undefined;
-    const change = this.#changeOf(text);
-    if (change !== undefined) return change.value;
-    const value = this.#rows.get(key);
-    if (this.#kept.size >= KEPT.rows) this.#kept.clear();
-    if (key.length + (value?.length ?? 0) <= KEPT.bytes)
-      this.#kept.set(text, value === undefined ? null : copyOf(value));
-    return value;
+  #changeOf(key: Uint8Array, hash: number): Change | undefined {
+    return this.#fresh.get(key, hash) ?? this.#leaving.get(key, hash);
   }
 
   /** Rows with from ≤ key < below, ascending. Finish or leave the loop before anything else reads or writes. */
@@ -149,6 +136,7 @@ export class RowBuffer {
     this.#leaving = this.#fresh;
     this.#fresh = new Changes();
     await this.#rows.commit(this.#leaving.all);
+    this.#kept.follow(this.#leaving);
     this.#leaving = new Changes();
   }
 

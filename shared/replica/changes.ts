@@ -1,8 +1,6 @@
 /** Changes of rows that are not written yet, and how they change what a reader sees. */
-import { compareBytes } from '../base/batch.ts';
-import { after } from '../base/bytes.ts';
-import { isBelow, textOfKey, withText } from '../base/key-text.ts';
-import type { KeyText } from '../base/key-text.ts';
+import { bytesEqual, compareBytes } from '../base/batch.ts';
+import { after, fnv1a } from '../base/bytes.ts';
 import { partitionPoint } from '../base/search.ts';
 import type { Row } from '../machine/state-machine.ts';
 import type { Amount, Change } from './rows.ts';
@@ -10,14 +8,16 @@ import type { Amount, Change } from './rows.ts';
 /** What a change needs in memory beyond its key and value, roughly. */
 const CHANGE_BYTES = 200;
 
-export interface TextChange extends Change {
-  /** From `textOfKey`. */
-  readonly text: string;
+export interface HashedChange extends Change {
+  /** `fnv1a` of the key. */
+  readonly hash: number;
 }
 
-interface Entry extends TextChange {
+interface Entry extends HashedChange {
   value: Uint8Array | undefined;
-  /** It is in a run, and a range may hold it: so it does not change any more. */
+  /** The next one in its bucket. */
+  next: Entry | undefined;
+  /** A run has a copy of it. */
   isSorted: boolean;
 }
 
@@ -44,17 +44,22 @@ export class Effort {
 /** How much longer than the next one a run is at least. */
 const LONGER = 4;
 
-/** One change for each key, the latest. */
+const NO_RUNS: readonly Change[][] = [];
+
+/** One change for each key, the latest. It is a hash table of its own, because a `Map` would need a text for each key. */
 export class Changes {
-  readonly #byText = new Map<string, Entry>();
+  /** In the order in which their keys came. */
+  readonly #entries: Entry[] = [];
+  /** Their number is a power of two. */
+  #buckets = new Array<Entry | undefined>(8);
   /**
-   * Runs of changes in the order of their keys, each much longer than the next: so a change moves only a few times, however often somebody puts
-   * one and asks for the order again.
+   * Runs of changes in the order of their keys, each much longer than the next: so a change moves only a few times,
+   * however often somebody puts one and asks for the order again. A range may hold their items, so these never change.
    */
-  #runs: Entry[][] = [];
-  /** Those that came since somebody asked for an order, and the one with the greatest key. */
-  #unsorted: Entry[] = [];
-  #greatest: Entry | undefined;
+  #runs: Change[][] = [];
+  /** So many entries are in runs. Of the others, this is the greatest key. */
+  #sorted = 0;
+  #greatest: Uint8Array | undefined;
   #keyBytes = 0;
   bytes = 0;
 
@@ -64,12 +69,12 @@ export class Changes {
   }
 
   get size(): number {
-    return this.#byText.size;
+    return this.#entries.length;
   }
 
-  /** A new list of all changes, in no particular order. */
-  get all(): TextChange[] {
-    return [...this.#byText.values()];
+  /** In no particular order. The list shows later changes, too. */
+  get all(): readonly HashedChange[] {
+    return this.#entries;
   }
 
   /** The changes as they are now, whatever is put later. */
@@ -79,28 +84,23 @@ export class Changes {
     return copy;
   }
 
-  /** `text`: of the key. */
-  get(text: string): Change | undefined {
-    return this.#byText.get(text);
+  get(key: Uint8Array, hash = fnv1a(key)): Change | undefined {
+    return this.#find(key, hash);
   }
 
-  put(key: Uint8Array, value: Uint8Array | undefined, text = textOfKey(key)): void {
-    const known = this.#byText.get(text);
+  put(key: Uint8Array, value: Uint8Array | undefined, hash = fnv1a(key)): void {
+    const known = this.#find(key, hash);
     this.bytes += (value?.length ?? 0) - (known?.value?.length ?? 0);
-    if (known === undefined) {
-      const entry = { text, key, value, isSorted: false };
-      this.#byText.set(text, entry);
-      this.#unsorted.push(entry);
-      if (this.#greatest === undefined || isBelow(this.#greatest, entry)) this.#greatest = entry;
-      this.bytes += key.length + CHANGE_BYTES;
-      this.#keyBytes += key.length;
-    } else if (known.isSorted) this.#replace({ text, key: known.key, value, isSorted: true });
-    else known.value = value;
+    if (known === undefined) return this.#add({ key, value, hash, next: undefined, isSorted: false });
+    known.value = value;
+    if (known.isSorted) this.#replace({ key: known.key, value });
   }
 
   /** These rows with the changes of from ≤ key < below as they are now, ascending. Without `below`, to the last one. */
   over(rows: Iterable<Row>, from: Uint8Array, below?: Uint8Array, effort?: Effort): Iterable<Row> {
-    return this.#between(from, below).reduce<Iterable<Row>>((all, run) => merged(run, all, 1, effort), rows);
+    let all = rows;
+    for (const run of this.#between(from, below)) all = merged(run, all, 1, effort);
+    return all;
   }
 
   /** The changes with from ≤ key < below, ascending. */
@@ -114,55 +114,76 @@ export class Changes {
     return [...this.within(from, after(to))].reverse();
   }
 
+  #find(key: Uint8Array, hash: number): Entry | undefined {
+    let entry = this.#buckets[this.#bucketOf(hash)];
+    while (entry !== undefined && (entry.hash !== hash || !bytesEqual(entry.key, key))) entry = entry.next;
+    return entry;
+  }
+
+  /** The low bits of the hash depend on only the low bits of the bytes. */
+  #bucketOf(hash: number): number {
+    return (hash ^ (hash >>> 15)) & (this.#buckets.length - 1);
+  }
+
+  #add(entry: Entry): void {
+    const { key } = entry;
+    if (this.#greatest === undefined || compareBytes(this.#greatest, key) < 0) this.#greatest = key;
+    this.bytes += key.length + CHANGE_BYTES;
+    this.#keyBytes += key.length;
+    if (this.#entries.push(entry) <= this.#buckets.length) return this.#link(entry);
+    this.#buckets = new Array<Entry | undefined>(4 * this.#buckets.length);
+    for (const each of this.#entries) this.#link(each);
+  }
+
+  #link(entry: Entry): void {
+    const bucket = this.#bucketOf(entry.hash);
+    entry.next = this.#buckets[bucket];
+    this.#buckets[bucket] = entry;
+  }
+
   /** What each run has of this range, if anything. */
-  #between(from: Uint8Array, below: Uint8Array | undefined): readonly Entry[][] {
-    if (this.#runs.length === 0 && this.#unsorted.length === 0) return [];
-    const [first, end] = [withText(from), below === undefined ? undefined : withText(below)];
-    // After each command, a store looks for leases that are due. Their rows come after those of its keys, which need no order for that.
-    const runs = this.#greatest === undefined || isBelow(this.#greatest, first) ? this.#runs : this.#inOrder();
+  #between(from: Uint8Array, below: Uint8Array | undefined): readonly Change[][] {
+    // After each command, a store looks for leases that are due. Their rows come after those of its keys, which need no
+    // order for that.
+    const runs = this.#greatest === undefined || compareBytes(this.#greatest, from) < 0 ? this.#runs : this.#inOrder();
+    if (runs.length === 0) return NO_RUNS;
     return runs
-      .map((run) => run.slice(lowerBound(run, first), end === undefined ? run.length : lowerBound(run, end)))
+      .map((run) => run.slice(lowerBound(run, from), below === undefined ? run.length : lowerBound(run, below)))
       .filter((run) => run.length > 0);
   }
 
-  /** Whatever goes through a range keeps the earlier one. */
-  #replace(entry: Entry): void {
-    this.#byText.set(entry.text, entry);
+  #replace(change: Change): void {
     for (const run of this.#runs) {
-      const at = lowerBound(run, entry);
-      if (run[at]?.text !== entry.text) continue;
-      run[at] = entry;
+      const at = lowerBound(run, change.key);
+      if (run[at]?.key !== change.key) continue;
+      run[at] = change;
       return;
     }
   }
 
-  #inOrder(): readonly Entry[][] {
-    if (this.#unsorted.length === 0) return this.#runs;
-    let latest = this.#unsorted.sort(byKey);
-    for (const entry of latest) entry.isSorted = true;
-    this.#unsorted = [];
-    this.#greatest = undefined;
-    for (
-      let run = this.#runs.at(-1);
-      run !== undefined && run.length < LONGER * latest.length;
-      run = this.#runs.at(-1)
-    ) {
-      latest = run.concat(latest).sort(byKey);
-      this.#runs.pop();
+  #inOrder(): readonly Change[][] {
+    if (this.#sorted === this.size) return this.#runs;
+    let latest: Change[] = [];
+    for (const entry of this.#entries.slice(this.#sorted)) {
+      entry.isSorted = true;
+      latest.push({ key: entry.key, value: entry.value });
     }
-    this.#runs.push(latest);
+    this.#sorted = this.size;
+    this.#greatest = undefined;
+    while ((this.#runs.at(-1)?.length ?? Infinity) < LONGER * latest.length)
+      latest = (this.#runs.pop() as Change[]).concat(latest);
+    this.#runs.push(latest.sort(byKey));
     return this.#runs;
   }
 }
 
-/** No two have the same key. */
-function byKey(a: Entry, b: Entry): number {
-  return isBelow(a, b) ? -1 : 1;
+function byKey(a: Change, b: Change): number {
+  return compareBytes(a.key, b.key);
 }
 
-/** The position of the first entry that is not below this key. */
-function lowerBound(run: readonly Entry[], bound: KeyText): number {
-  return partitionPoint(run, (entry) => isBelow(entry, bound));
+/** The position of the first change that is not below this key. */
+function lowerBound(run: readonly Change[], bound: Uint8Array): number {
+  return partitionPoint(run, ({ key }) => compareBytes(key, bound) < 0);
 }
 
 /** The rows with the changes applied to them. Both are sorted: ascending for a `direction` of 1, descending for −1. */

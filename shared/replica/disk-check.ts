@@ -4,7 +4,7 @@ import type { Row } from '../machine/state-machine.ts';
 import { Contents } from './contents.ts';
 import { Damage } from './damage.ts';
 import { readState } from './head.ts';
-import { describeKey } from './machine-state.ts';
+import { describeKey } from './log-rows.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, numberInKey, PREFIX_BYTES } from './rows.ts';
 import type { Rows, RowSnapshot } from './rows.ts';
 

@@ -28,8 +28,9 @@ import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head
 import type { LogEntry } from './head.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
 import { LoadedLogs, REPLAYED_BYTES, saveSessions } from './loaded.ts';
-import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
-import type { LogSnapshot } from './machine-state.ts';
+import { LogRows, snapshotOf } from './log-rows.ts';
+import type { LogSnapshot } from './log-rows.ts';
+import { MachineState, requireMachine, requireWhole } from './machine-state.ts';
 import type { LogState } from './log-state.ts';
 import { keys, KINDS, lastNumberIn } from './rows.ts';
 import type { FileUse, Rows, SpaceLeft } from './rows.ts';

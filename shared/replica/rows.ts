@@ -12,7 +12,7 @@
  *   roster                              → the disks of the acceptors that the logs were learned from
  *   roster     1                        → JSON: the newest configuration, if it is a later one than the first
  */
-import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
+import { briefBytes, INLINE_BYTES_MAX, numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 
 /** Writes a row, or removes it if the value is undefined. */
@@ -191,7 +191,8 @@ export function lastNumberIn(rows: Rows): number {
 }
 
 function key(kind: number, log: number, tail: number, n = 0): Uint8Array {
-  const bytes = new Uint8Array(PREFIX_BYTES + tail);
+  const length = PREFIX_BYTES + tail;
+  const bytes = length <= INLINE_BYTES_MAX ? new Uint8Array(length) : briefBytes(length);
   bytes[0] = kind;
   putUint32(bytes, 1, log);
   if (n > 0) putNumber(bytes, PREFIX_BYTES, n);

@@ -1,6 +1,5 @@
 /** A store without a log: its state machine over rows in memory, one request after the other. */
 import { compareBytes } from '../../shared/base/batch.ts';
-import { textOfKey } from '../../shared/base/key-text.ts';
 import { Changes } from '../../shared/replica/changes.ts';
 import type { Row, WritableRows } from '../../shared/machine/state-machine.ts';
 import { liveRows } from '../../shared/kv/banks.ts';
@@ -28,7 +27,7 @@ export class MemoryRows implements WritableRows {
   readonly #changes = new Changes();
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.#changes.get(textOfKey(key))?.value?.slice();
+    return this.#changes.get(key)?.value?.slice();
   }
 
   *range(from: Uint8Array, below?: Uint8Array): Iterable<Row> {

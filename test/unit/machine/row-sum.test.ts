@@ -1,5 +1,6 @@
 /** Goal: no pattern of changed bits leaves the fingerprint of rows as it is, and no function that files depend on changes (R16). */
 import { expect, test } from '@jest/globals';
+import { sha256 } from '../../../shared/base/sha256.ts';
 import { halfSipHash } from '../../../shared/machine/half-sip-hash.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
 import type { SumVersion } from '../../../shared/machine/row-sum.ts';
@@ -20,7 +21,7 @@ test.each([
   [12, 16, '7336aad25f7bf3b5'],
 ])('HalfSipHash has its published values (cut at %d of %d bytes)', (cut, length, expected) => {
   const out = new Int32Array(2);
-  halfSipHash(0x03020100, counting(4, cut), counting(cut, length), out);
+  halfSipHash(0x03020100, counting(0, cut), 4, counting(cut, length), out);
   const bytes = Buffer.alloc(8);
   for (const [at, word] of out.entries()) bytes.writeInt32LE(word, 4 * at);
   expect(bytes.toString('hex')).toBe(expected);
@@ -46,6 +47,12 @@ test('bytes cannot move between key and value, and zeros at their ends count', (
     [1, 2, 3, 4, 5].map((value) => sumOf(2, new Uint8Array(key), new Uint8Array(value))),
   );
   expect(new Set(sums).size).toBe(30);
+});
+
+test('a long value is hashed to its last byte, and is not taken for its own SHA-256', () => {
+  const [key, value] = [Buffer.from('key'), Buffer.alloc(4_096)];
+  const sums = [value, Buffer.from(value).fill(1, 4_095), sha256(value)].map((each) => sumOf(2, key, each));
+  expect(new Set(sums).size).toBe(3);
 });
 
 test('the functions never change, because files hold their sums', () => {

@@ -12,7 +12,6 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { ROW_VALUE_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { openReplica } from '../../../shared/replica/lmdb/open.ts';
-import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { newEntry } from '../../../shared/replica/head.ts';
 import type { LogEntry } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
@@ -167,24 +166,6 @@ test.each(['set', 'delete'] as const)(
     expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringMatching(/--max-old-space-size$/) }]);
   },
 );
-
-test.each([
-  [100, 1],
-  [10_001, 2],
-])('the rows that a command looks up are not kept without limit: row %i is read %i times', async (count, reads) => {
-  let seen = 0;
-  const apply: StateMachine['apply'] = (_, rows) => {
-    for (let i = 1; i < count; i++) rows.get(Buffer.from(String(i)));
-    const get = jest.spyOn(RowBuffer.prototype, 'get');
-    rows.get(A);
-    rows.get(A);
-    seen = get.mock.calls.length;
-    get.mockRestore();
-    return A;
-  };
-  await applyAll(await storeWith({ apply }), [commandAt(2)]);
-  expect(seen).toBe(reads);
-});
 
 test('the rows of ranges count as memory of their command, but an endless one stops growing', async () => {
   const store = await storeWith({

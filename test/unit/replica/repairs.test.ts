@@ -15,6 +15,7 @@ import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
 import type { Passed, ReadableRows, Row, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
+import { fnv1a } from '../../../shared/base/bytes.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
 import { CopyIn, inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/pieces.ts';
@@ -394,10 +395,12 @@ test('one save follows the other, whenever the next one is asked for', async () 
   }
 });
 
-test('the change of a long key keeps only a short text on the heap', () => {
+test('keys with the same hash are different changes', () => {
   const changes = new Changes();
-  for (const last of 'aba') changes.put(Buffer.from(last.padStart(1_900)), undefined);
-  expect(changes.all.map(({ text }) => text.length)).toEqual([224, 224]);
+  const [one, other] = [Buffer.from('costarring'), Buffer.from('liquid')];
+  expect(fnv1a(one)).toBe(fnv1a(other));
+  for (const key of [one, other, one]) changes.put(key, key);
+  expect([changes.size, changes.get(one)?.value, changes.get(other)?.value]).toEqual([2, one, other]);
 });
 
 test.each([0, 191, 300])('changes always have the order of their keys, which share %i bytes', (shared) => {
@@ -455,7 +458,7 @@ test('changes that are put and read by turns are not all put in order each time,
     changes.put(Buffer.from('00002'), Buffer.from('later'));
   }
   expect(values).toEqual(['00000 first', '00001 first', '00002 first']);
-  expect(changes.get('00002')!.value!.toString()).toBe('later');
+  expect(changes.get(Buffer.from('00002'))!.value!.toString()).toBe('later');
 });
 
 test('rows that clients read are read from disk once, and are never older than the latest change', async () => {
