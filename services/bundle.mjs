@@ -1,8 +1,9 @@
 /**
  * Replaces each role's compiled main.js by one file with only the code that the role can reach. That starts several times
  * faster than hundreds of modules do, and takes less memory. Names are kept, so that stack traces can be read.
+ * synodctl gets the same, with what only a few of its commands need in further files.
  */
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -21,9 +22,9 @@ const requiredBuiltins = {
   },
 };
 
-const { metafile } = await build({
+const OPTIONS = {
   absWorkingDir: ROOT,
-  entryPoints: ['acceptor', 'proposer', 'learner'].map((role) => `services/${role}/main.ts`),
+  outbase: 'services',
   outdir: 'dist/services',
   bundle: true,
   platform: 'node',
@@ -41,5 +42,13 @@ const { metafile } = await build({
   sourcesContent: false,
   logLevel: 'warning',
   metafile: true,
-});
-writeFileSync(join(ROOT, 'dist/services/licences.txt'), licencesOf("Each role's main.js", metafile, ROOT));
+};
+
+rmSync(join(ROOT, 'dist/services/cli/parts'), { recursive: true, force: true });
+const built = await Promise.all([
+  build({ ...OPTIONS, entryPoints: ['acceptor', 'proposer', 'learner'].map((role) => `services/${role}/main.ts`) }),
+  build({ ...OPTIONS, entryPoints: ['services/cli/main.ts'], splitting: true, chunkNames: 'cli/parts/[name]-[hash]' }),
+]);
+const inputs = Object.assign({}, ...built.map(({ metafile }) => metafile.inputs));
+const notices = licencesOf('The code of the roles and of synodctl', { inputs }, ROOT);
+writeFileSync(join(ROOT, 'dist/services/licences.txt'), notices);

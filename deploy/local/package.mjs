@@ -19,7 +19,7 @@ const COMPILED = /\.(js|js\.map|d\.ts)$/;
 const packed = ['shared', 'services'].flatMap((folder) =>
   readdirSync(join(ROOT, 'dist', folder), { recursive: true }).map((file) => join(folder, file)),
 );
-// The page of the console is bundled, not compiled file by file.
-const PAGE = join('services', 'console', 'static');
-for (const file of packed.filter((each) => !each.startsWith(PAGE)))
+// These are bundled, not compiled file by file.
+const BUNDLED = [join('services', 'console', 'static'), join('services', 'cli', 'parts')];
+for (const file of packed.filter((each) => !BUNDLED.some((folder) => each.startsWith(folder))))
   if (COMPILED.test(file) && !existsSync(join(ROOT, file.replace(COMPILED, '.ts')))) rmSync(join(ROOT, 'dist', file));

@@ -7,7 +7,6 @@ import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './
 import type { HoldOptions } from './commands/kv-hold.ts';
 import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
 import type { ImportOptions, ReplaceOptions } from './commands/migrate.ts';
-import { salvageStore } from './commands/salvage.ts';
 import type { Io } from './io.ts';
 import { storeContextOf } from './store/place.ts';
 import type { StoreContext, StoreOptions } from './store/place.ts';
@@ -70,6 +69,8 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
     .option('--store-number <n>', 'N in the name of its log, synod.machine.store.N (default 1, the default store)')
     .option('--json', 'print JSON')
     .action(async (folder: string, file: string, _options: unknown, command: Command) => {
+      // It uses LMDB, which takes a while to load.
+      const { salvageStore } = await import('./commands/salvage.ts');
       done(await salvageStore(folder, file, givenTo(command), io));
     });
   const copying = add(program, 'import', 'Copy the keys, leases, users and roles of a running etcd into a store.', [

@@ -23,7 +23,6 @@ import { quorum } from './commands/quorum.ts';
 import { endLog, keepOfLog, showRetention, trimLog } from './commands/retention.ts';
 import type { RetentionOptions } from './commands/retention.ts';
 import type { QuorumOptions } from './commands/quorum.ts';
-import { restoreCluster } from './commands/restore.ts';
 import { logs, status } from './commands/status.ts';
 import type { StatusOptions } from './commands/status.ts';
 import { createStore, deleteStore, listStores, setStore } from './commands/store.ts';
@@ -537,6 +536,8 @@ function localCommands(program: Command, add: Add, io: Io, done: (code: number) 
     .option('--yes', 'do not ask for confirmation')
     .option('--json', 'print JSON')
     .action(async (folder: string, options: RestoreOptions) => {
+      // It uses LMDB, which takes a while to load.
+      const { restoreCluster } = await import('./commands/restore.ts');
       done(await restoreCluster(folder, options, io));
     });
 }
