@@ -1,12 +1,13 @@
 /**
- * How the latest proposals of this proposer ended: a limited number of records. Adding a record must be cheap, because
- * every proposal causes one: only a decree's entry is decoded then, and ids when somebody reads them. No decision
+ * How the latest proposals of this proposer ended: a limited number of records. Adding must be cheap, because every
+ * proposal causes it: the entries of a proposal share what is kept, only a decree's entry is decoded then, and ids when somebody reads them. No decision
  * depends on the history.
  */
 import { bytesEqual } from '../../shared/base/batch.ts';
 import { ENTRY_ID_BYTES, readEntryId } from '../../shared/machine/entry.ts';
 import type { EntryId } from '../../shared/machine/entry.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
+import { eachRange } from '../../shared/paxos/peers.ts';
 import type { Answer } from '../../shared/paxos/peers.ts';
 import type { Proposal } from '../../shared/paxos/proposer/context.ts';
 import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
@@ -30,11 +31,16 @@ export interface HistoryOptions {
   readonly steadyNow: () => number;
 }
 
-/** A record, without what is cheaper to convert when somebody reads it. */
+/** The records of entries that ended alike, without what is cheaper to convert when somebody reads them. */
 interface Kept extends Omit<ProposalRecord, 'kind' | 'client' | 'session' | 'sequence' | 'ballot' | 'atMs' | 'number'> {
   readonly ballot: Ballot | undefined;
   /** By the steady clock. */
   readonly endedAt: number;
+  /** The numbers of the records. The slots are those of the first. */
+  readonly first: number;
+  readonly last: number;
+  /** The position of the first in its proposal. */
+  readonly offset: number;
 }
 
 const KINDS = {
@@ -50,7 +56,7 @@ export class History {
   readonly #options: HistoryOptions;
   /** A ring: each record is at its number, modulo the capacity. */
   readonly #ring: (Kept | undefined)[];
-  /** At the same place, the beginning of the entry, which contains the id. */
+  /** At the place of a `last` record, the beginning of the proposal's first entry, which contains the id. */
   readonly #heads: Uint8Array;
   /** One for each way in which a proposal has ended. There are few. */
   readonly #counts: ProposalCount[] = [];
@@ -64,22 +70,32 @@ export class History {
 
   /** Adds a proposal that has ended. */
   add(proposal: Proposal, given: Answer): void {
-    const answer = proposal.isDecree === true ? toldToDecree(proposal, given) : given;
-    const { log, entry, via, rounds, cameAsRetry: retry, lastSlot, earlierSlot } = proposal;
+    eachRange(
+      proposal.isDecree ? toldToDecree(proposal, given) : given,
+      proposal.entries.count,
+      (answer, at, count) => {
+        this.#add(proposal, answer, at, count);
+      },
+    );
+  }
+
+  #add(proposal: Proposal, answer: Answer, offset: number, length: number): void {
+    const { log, via, rounds, cameAsRetry: retry, lastSlot, earlierSlot } = proposal;
+    const entry = proposal.entries.first;
     const { proposalsMax, steadyNow } = this.#options;
-    const [slot, ballot, chosen] = answer.kind === 'chosen' ? [answer.slot, answer.ballot, answer.entry] : [];
+    const chosen = answer.kind === 'chosen' ? answer : undefined;
     const message = answer.kind === 'refused' ? answer.message : '';
     const count = this.#countFor(proposal.protocol, answer);
     // A forwarded proposal counts at the proposer that its client called, so that the sum over all proposers counts it
     // once.
     if (via === undefined) {
-      count.count++;
+      count.count += length;
       count.message = message;
     }
     const { protocol, end, code, outcome } = count;
     const endedAt = steadyNow();
-    const otherSlot = lastSlot === slot ? earlierSlot : lastSlot;
-    this.#ended++;
+    const otherSlot = lastSlot + offset === chosen?.slot ? earlierSlot : lastSlot;
+    this.#ended += length;
     if (proposalsMax === 0) return;
     this.#keep(entry, {
       log,
@@ -88,22 +104,26 @@ export class History {
       code,
       outcome,
       message,
-      slot,
+      slot: chosen?.slot,
       rounds,
       retry,
-      ballot,
+      ballot: chosen?.ballot,
       endedAt,
-      otherSlot: otherSlot < 0 ? undefined : otherSlot,
+      first: this.#ended - length + 1,
+      last: this.#ended,
+      offset,
+      otherSlot: otherSlot < 0 ? undefined : otherSlot + offset,
       leader: answer.leader,
       forwardedBy: via?.peer ?? 0,
-      othersValue: chosen !== undefined && !bytesEqual(chosen, entry),
+      othersValue: chosen?.entry !== undefined && !bytesEqual(chosen.entry, entry),
       tookUs: Math.max(0, Math.round((endedAt - proposal.since) * 1_000)),
     });
   }
 
   #keep(entry: Uint8Array, kept: Kept): void {
-    const at = this.#ended % this.#ring.length;
-    this.#ring[at] = kept;
+    const ring = this.#ring;
+    for (let number = kept.first; number <= kept.last; number++) ring[number % ring.length] = kept;
+    const at = kept.last % ring.length;
     // Byte by byte: a view for each proposal would cost more than the rest of its record.
     for (let i = 0; i < ENTRY_ID_BYTES; i++) this.#heads[at * ENTRY_ID_BYTES + i] = entry[i] ?? 0;
   }
@@ -150,10 +170,8 @@ export class History {
     const oldest = this.#oldest;
     let number = Math.min(this.#ended, wanted.before - 1);
     for (let looked = 0; number >= oldest && records.length < wanted.limit && looked < LOOKED_AT_MAX; looked++) {
-      const at = number % this.#ring.length;
-      const kept = this.#ring[at];
-      const head = this.#heads.subarray(at * ENTRY_ID_BYTES, (at + 1) * ENTRY_ID_BYTES);
-      const id = kept !== undefined && isAt(kept, wanted) ? readEntryId(head) : undefined;
+      const kept = this.#ring[number % this.#ring.length];
+      const id = kept !== undefined && isAt(kept, number - kept.first, wanted) ? this.#idOf(number, kept) : undefined;
       if (kept !== undefined && id !== undefined && isWanted(id, wanted)) records.push(this.#record(number, kept, id));
       number--;
     }
@@ -167,11 +185,20 @@ export class History {
     };
   }
 
-  #record(number: number, { ballot, endedAt, ...record }: Kept, id: EntryId): ProposalRecord {
+  #idOf(number: number, { first, last, offset }: Kept): EntryId {
+    const at = (last % this.#ring.length) * ENTRY_ID_BYTES;
+    const id = readEntryId(this.#heads.subarray(at, at + ENTRY_ID_BYTES));
+    return { ...id, sequence: id.sequence + offset + number - first };
+  }
+
+  #record(number: number, kept: Kept, id: EntryId): ProposalRecord {
+    const { ballot, endedAt, first, last: _last, offset: _offset, ...record } = kept;
     const { wallNow, steadyNow } = this.#options;
     return {
       ...record,
       number,
+      slot: plus(kept.slot, number - first),
+      otherSlot: plus(kept.otherSlot, number - first),
       kind: KINDS[id.kind],
       client: id.client === '' ? NOTHING : bytesOf(id.client, ID_BYTES, 'client'),
       session: id.session,
@@ -187,9 +214,13 @@ function toldToDecree({ log, cameAsRetry }: Proposal, answer: Answer): Answer {
   return answer.kind === 'chosen' && decreeIn(answer.entry) === undefined ? noDecree(log, cameAsRetry) : answer;
 }
 
-function isAt(kept: Kept, { log, slot }: Pick<HistoryDemand, 'log' | 'slot'>): boolean {
+function plus(slot: number | undefined, at: number): number | undefined {
+  return slot === undefined ? undefined : slot + at;
+}
+
+function isAt(kept: Kept, at: number, { log, slot }: Pick<HistoryDemand, 'log' | 'slot'>): boolean {
   if (log !== undefined && kept.log !== log) return false;
-  return slot === undefined || kept.slot === slot || kept.otherSlot === slot;
+  return slot === undefined || kept.slot === slot - at || kept.otherSlot === slot - at;
 }
 
 function isWanted(id: EntryId, wanted: Omit<HistoryDemand, 'header'>): boolean {

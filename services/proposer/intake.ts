@@ -1,6 +1,8 @@
 /** Proposals on their way into the machine, and the callers that wait for their answers. */
+import type { Batch } from '../../shared/base/batch.ts';
 import { BusyMap } from '../../shared/base/busy-map.ts';
 import type { Clock } from '../../shared/base/clock.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
@@ -15,7 +17,8 @@ export type OnProgress = (progress: Progress) => void;
 
 export interface Demand {
   readonly log: string;
-  readonly entry: Uint8Array;
+  /** One entry, or commands with consecutive numbers, as many as `together` says. They get one answer. */
+  readonly entries: Batch;
   readonly protocol: Protocol;
   /** The value of slot 0. Default: with BASIC only. */
   readonly decree?: boolean;
@@ -49,6 +52,9 @@ interface Pending extends Item {
 /** A proposal that may take longer ends when its caller has gone. Shorter ones are not worth the work. Milliseconds. */
 const LONG_MS = 30_000;
 
+/** More than an entry and its framing add to a payload. */
+const ENVELOPE_BYTES = 64;
+
 export class Intake {
   readonly #ports: IntakePorts;
   readonly #window: Window<Pending>;
@@ -57,6 +63,8 @@ export class Intake {
   readonly #long = new Set<Pending>();
   readonly #moves = new Map<number, OnAnswer>();
   #nextToken = 1;
+  /** The entries of all pending proposals. */
+  #count = 0;
 
   constructor(ports: IntakePorts) {
     this.#ports = ports;
@@ -70,22 +78,50 @@ export class Intake {
     );
   }
 
-  /** Proposals that wait for the window. */
+  /** Entries that wait for the window. */
   get waiting(): number {
     return this.#window.waiting;
+  }
+
+  /** How many of the payloads from `from` on can be one proposal: they fit into an Accept, and all are taken or none. */
+  together(log: string, payloads: readonly Uint8Array[], from: number): number {
+    const room = this.#roomFor(log);
+    const most = Math.min(payloads.length - from, LIMITS.batchValuesMax, room > 0 ? room : Infinity);
+    for (let count = 0, bytes = 0; count < most; count++) {
+      bytes += ENVELOPE_BYTES + (payloads[from + count] as Uint8Array).length;
+      if (bytes > LIMITS.batchBytesMax) return Math.max(1, count);
+    }
+    return most;
+  }
+
+  #roomFor(log: string): number {
+    return Math.ceil((isStoreLog(log) ? 1.25 : 1) * this.#ports.proposalsMax) - this.#count;
   }
 
   /** Proposes. The caller gets exactly one answer, after this call has returned. */
   submit(demand: Demand, onAnswer: OnAnswer): void {
     const { clock, proposalsMax } = this.#ports;
-    const { log, entry, origin, timeoutMs } = demand;
+    const { log, entries, origin, timeoutMs } = demand;
+    const { count, bytes } = entries;
     const token = this.#nextToken++;
     const deadline = clock.now() + timeoutMs;
     const client = origin?.source;
-    const pending: Pending = { token, log, client, bytes: entry.length, demand, deadline, onAnswer, state: 'waiting' };
-    const { size } = this.#pending;
+    const pending: Pending = {
+      token,
+      log,
+      client,
+      bytes: bytes.length,
+      count,
+      demand,
+      deadline,
+      onAnswer,
+      state: 'waiting',
+    };
+    const isTaken = count <= this.#roomFor(log);
+    const size = this.#count;
     this.#pending.add(token, pending);
-    if (size < proposalsMax || (isStoreLog(log) && size < 1.25 * proposalsMax)) return this.#window.push(pending);
+    this.#count += count;
+    if (isTaken) return this.#window.push(pending);
     const message = `${size} proposals wait here for their answers, and proposals.in-flight.max is ${proposalsMax}; wait for answers`;
     this.#refuse(pending, refused('RESOURCE_EXHAUSTED', message));
   }
@@ -118,6 +154,7 @@ export class Intake {
       return;
     }
     this.#pending.delete(token);
+    this.#count -= pending.count;
     if (this.#long.size > 0) this.#long.delete(pending);
     if (pending.state === 'started') this.#window.release(pending);
     pending.onAnswer(answer);
@@ -160,10 +197,10 @@ export class Intake {
   }
 
   #post({ token, demand, deadline }: Pending, refusal: Refused | undefined): void {
-    const { log, entry, protocol, retry, decree = protocol === 'basic' } = demand;
+    const { log, entries, protocol, retry, decree = protocol === 'basic' } = demand;
     const timeoutMs = Math.max(1, deadline - this.#ports.clock.now());
     const progress = demand.onProgress !== undefined;
-    this.#ports.post({ kind: 'propose', token, log, entry, protocol, decree, retry, timeoutMs, progress, refusal });
+    this.#ports.post({ kind: 'propose', token, log, entries, protocol, decree, retry, timeoutMs, progress, refusal });
   }
 }
 

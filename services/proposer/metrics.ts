@@ -239,7 +239,7 @@ function countNote(series: Series, ids: readonly string[], note: Note): void {
       series.pauses.observe({}, note.ms / 1_000);
       return;
     case 'forwarded':
-      series.forwarded++;
+      series.forwarded += note.count;
       return;
     case 'probe':
       series.probes[note.outcome]++;

@@ -107,7 +107,7 @@ export class ProposerNode {
     this.#ticker = new Ticker(clock, Math.min(TICK_MS, heartbeatMs), heartbeatMs, () => this.#tick());
     this.history = new History(options.history);
     this.intake = new Intake({ clock, post: this.post.bind(this), stoppedBecause, proposalsMax });
-    this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs });
+    this.ownSessions = new OwnSessions({ intake: this.intake, clock, soon: ports.soon, newId, openMs });
   }
 
   start(): void {

@@ -3,14 +3,16 @@
  * the log when it is first needed. When it has expired, the proposer opens another one under a new client id.
  *
  * Proposals get sequence numbers round robin between their callers, and at most a window of numbers is in use. A number
- * is acknowledged as soon as its proposal is answered, because it is never retried.
+ * is acknowledged as soon as its proposal is answered, because it is never retried. Values that one caller sends at
+ * the same time go on as one proposal.
  */
-import { assert } from '../../shared/base/assert.ts';
+import { Batch } from '../../shared/base/batch.ts';
 import { SESSION_OVER } from '../../shared/base/errors.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../shared/base/limits.ts';
 import { FairQueue } from '../../shared/base/fair-queue.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
+import { encodeCommands, encodeEntry } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
+import { answerAt } from '../../shared/paxos/peers.ts';
 import type { Answer } from '../../shared/paxos/peers.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { refused } from './intake.ts';
@@ -27,6 +29,8 @@ export interface OwnAnswer {
 export interface OwnSessionPorts {
   readonly intake: Intake;
   readonly clock: Clock;
+  /** Runs the callback once, after all calls that are at hand. */
+  readonly soon: (callback: () => void) => void;
   /** Generates a random client id: 32 hex digits. */
   readonly newId: () => string;
   /** How long it may take to open a session. Milliseconds. */
@@ -37,6 +41,8 @@ export interface OwnSessionPorts {
 const LOGS_MAX = 10_000;
 /** How often a proposal may meet an expired session before it is refused. */
 const TRIES_MAX = 3;
+/** Values that go on together have the earliest of their deadlines, which differ by so much at most. Milliseconds. */
+const DEADLINES_APART_MS = 20;
 
 interface Job {
   readonly payload: Uint8Array;
@@ -117,6 +123,7 @@ class OwnSession {
   readonly #waiting = new FairQueue<Job>();
   #next = 1;
   #floor = 0;
+  #isPumpDue = false;
   /** Answered numbers above the floor. */
   readonly #answered = new Set<number>();
 
@@ -126,8 +133,8 @@ class OwnSession {
     this.#onEnded = onEnded;
     // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
-    const entry = encodeEntry(sessionOpening(log, this.#client));
-    ports.intake.submit({ log, entry, protocol, retry: false, timeoutMs: ports.openMs }, (answer) => {
+    const entries = Batch.of([encodeEntry(sessionOpening(log, this.#client))]);
+    ports.intake.submit({ log, entries, protocol, retry: false, timeoutMs: ports.openMs }, (answer) => {
       this.#onOpened(answer);
     });
   }
@@ -141,8 +148,13 @@ class OwnSession {
   }
 
   give(job: Job): void {
-    if (this.#waiting.length === 0 && this.#hasNumber()) this.#send(job);
-    else this.#waiting.push(job.origin?.source, job);
+    this.#waiting.push(job.origin?.source, job);
+    if (this.#isPumpDue) return;
+    this.#isPumpDue = true;
+    this.#ports.soon(() => {
+      this.#isPumpDue = false;
+      this.#pump();
+    });
   }
 
   tick(): void {
@@ -171,50 +183,54 @@ class OwnSession {
     this.#onEnded([]);
   }
 
-  #hasNumber(): boolean {
-    return this.#state.kind === 'open' && this.#next - this.#floor <= LIMITS.sessionWindow;
-  }
-
   #pump(): void {
-    while (this.#waiting.length > 0 && this.#hasNumber()) {
+    if (this.#state.kind !== 'open' || this.#waiting.length === 0) return;
+    const groups: Job[][] = [];
+    const lastOf = new Map<string | undefined, Job[]>();
+    for (let free = this.#floor + LIMITS.sessionWindow + 1 - this.#next; free > 0; free--) {
       const job = this.#waiting.shift();
-      if (job !== undefined) this.#send(job);
+      if (job === undefined) break;
+      const group = lastOf.get(job.origin?.source);
+      if (group !== undefined && mayJoin(group[0] as Job, job)) group.push(job);
+      else lastOf.set(job.origin?.source, (groups[groups.length] = [job]));
+    }
+    for (const jobs of groups) {
+      const payloads = jobs.map(({ payload }) => payload);
+      for (let from = 0, to = 0; from < jobs.length; from = to) {
+        to += this.#ports.intake.together(this.#log, payloads, from);
+        this.#send(this.#state.number, jobs.slice(from, to), payloads.slice(from, to));
+      }
     }
   }
 
-  #send(job: Job): void {
-    const state = this.#state;
-    assert(state.kind === 'open', 'R12', () => `${this.#log}: a number was given in a session that is not open`);
+  #send(session: number, jobs: readonly Job[], payloads: readonly Uint8Array[]): void {
     const { intake, clock } = this.#ports;
-    const session = state.number;
-    const sequence = this.#next++;
-    const entry = encodeEntry({
-      kind: 'command',
-      client: this.#client,
-      session,
-      sequence,
-      acknowledged: this.#floor,
-      payload: job.payload,
-    });
-    const timeoutMs = Math.max(1, job.deadline - clock.now());
-    const { protocol, origin, onProgress } = job;
-    intake.submit({ log: this.#log, entry, protocol, retry: false, timeoutMs, onProgress, origin }, (answer) => {
-      this.#onAnswer(job, session, sequence, answer);
+    const { protocol, onProgress, deadline, origin: first } = jobs[0] as Job;
+    const sequence = this.#next;
+    this.#next += jobs.length;
+    const entries = encodeCommands({ client: this.#client, session, sequence, acknowledged: this.#floor }, payloads);
+    const timeoutMs = Math.max(1, deadline - clock.now());
+    const origin = first && new Callers(first.source, jobs);
+    intake.submit({ log: this.#log, entries, protocol, retry: false, timeoutMs, onProgress, origin }, (answer) => {
+      this.#onAnswer(jobs, session, sequence, answer);
     });
   }
 
-  #onAnswer(job: Job, session: number, sequence: number, answer: Answer): void {
-    // If the log is stopped, opening the next session fails with the reason.
-    const isOver = answer.kind === 'refused' && SESSION_OVER.has(answer.code);
-    // Only a proposal that had no effect may be sent in another session (R12).
-    if (isOver && answer.outcome === 'none' && job.tries < TRIES_MAX) {
-      job.tries++;
-      this.#end([job]);
-      return;
+  #onAnswer(jobs: readonly Job[], session: number, first: number, whole: Answer): void {
+    const again: Job[] = [];
+    let hasEnded = false;
+    for (let at = 0; at < jobs.length; at++) {
+      const job = jobs[at] as Job;
+      const answer = answerAt(whole, at);
+      // If the log is stopped, opening the next session fails with the reason.
+      const isOver = answer.kind === 'refused' && SESSION_OVER.has(answer.code);
+      hasEnded ||= isOver;
+      // Only a proposal that had no effect may be sent in another session (R12).
+      if (isOver && answer.outcome === 'none' && job.tries++ < TRIES_MAX) again.push(job);
+      else job.done({ answer, client: this.#client, session, sequence: first + at });
+      this.#acknowledge(first + at);
     }
-    this.#acknowledge(sequence);
-    job.done({ answer, client: this.#client, session, sequence });
-    if (isOver) this.#end([]);
+    if (hasEnded) this.#end(again);
     else this.#pump();
   }
 
@@ -230,7 +246,31 @@ class OwnSession {
       return;
     }
     this.#floor = sequence;
-    while (this.#answered.delete(this.#floor + 1)) this.#floor++;
+    while (this.#answered.size > 0 && this.#answered.delete(this.#floor + 1)) this.#floor++;
+  }
+}
+
+function mayJoin(first: Job, job: Job): boolean {
+  const laterMs = job.deadline - first.deadline;
+  return isPlain(first) && isPlain(job) && laterMs >= 0 && laterMs <= DEADLINES_APART_MS;
+}
+
+function isPlain({ protocol, onProgress }: Job): boolean {
+  return protocol === 'multi' && onProgress === undefined;
+}
+
+/** The calls of values that go on together. */
+class Callers implements Origin {
+  readonly source: Origin['source'];
+  readonly #jobs: readonly Job[];
+
+  constructor(source: Origin['source'], jobs: readonly Job[]) {
+    this.source = source;
+    this.#jobs = jobs;
+  }
+
+  get isCancelled(): boolean {
+    return this.#jobs.every(({ origin }) => origin?.isCancelled === true);
   }
 }
 

@@ -1,15 +1,16 @@
 /**
- * Streams of proposals: many in a message, pipelined, all of one session. The answers of a turn leave together, as
- * ranges. A message keeps its permit until all its proposals are answered, and a client that does not read its answers
+ * Streams of proposals: many in a message, pipelined, all of one session. The values of a message stay together up
+ * to their answer, and the answers of a turn leave together, as ranges. A message keeps its permit until all its proposals are answered, and a client that does not read its answers
  * is not read from (R14).
  */
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
+import { encodeCommands } from '../../shared/machine/entry.ts';
 import { sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
+import { eachRange } from '../../shared/paxos/peers.ts';
 import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import { readProposals, readProposeStreamHello } from '../../shared/wire/codec/client.ts';
@@ -40,6 +41,7 @@ const PROGRESS_BYTES_MAX = 1024 * 1024;
 
 interface Answered {
   readonly sequence: number;
+  readonly count: number;
   readonly answer: Answer;
 }
 
@@ -181,7 +183,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         outcome,
         leader: undefined,
       } as const;
-      this.#send({ refused: [{ ...refusedOf(firstSequence, answer, this.#ports.addressOf), count }] });
+      this.#send({ refused: [refusedOf(firstSequence, count, answer, this.#ports.addressOf)] });
       return undefined;
     }
   }
@@ -189,21 +191,32 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   #propose({ log, client, session }: Session, demands: readonly ProposalsDemand[], onAnswered: () => void): void {
     const { timeoutMs } = this.#ports;
     const origin = this.#stream;
+    const { intake } = this.#node;
     let left = 0;
     for (const { payloads, firstSequence, acknowledged, retry, progress } of demands)
-      for (const [at, payload] of payloads.entries()) {
-        const sequence = firstSequence + at;
-        const entry = encodeEntry({ kind: 'command', client, session, sequence, acknowledged, payload });
+      for (let from = 0; from < payloads.length;) {
+        const sequence = firstSequence + from;
+        const count = progress ? 1 : intake.together(log, payloads, from);
+        const entries = encodeCommands(
+          { client, session, sequence, acknowledged },
+          payloads.slice(from, (from += count)),
+        );
         const onProgress = progress ? this.#onProgress.bind(this, sequence) : undefined;
         audit(this.#ports, log, origin);
         left++;
-        this.#node.intake.submit({ log, entry, protocol: 'multi', retry, timeoutMs, onProgress, origin }, (answer) => {
-          this.#flushLater();
-          this.#answers.push({ sequence, answer });
-          this.#unanswered--;
+        intake.submit({ log, entries, protocol: 'multi', retry, timeoutMs, onProgress, origin }, (answer) => {
+          this.#onAnswer(sequence, count, answer);
           if (--left === 0) onAnswered();
         });
       }
+  }
+
+  #onAnswer(sequence: number, count: number, whole: Answer): void {
+    this.#flushLater();
+    this.#unanswered -= count;
+    eachRange(whole, count, (answer, at, length) => {
+      this.#answers.push({ sequence: sequence + at, count: length, answer });
+    });
   }
 
   #onProgress(sequence: number, progress: Progress): void {
@@ -252,7 +265,7 @@ function rangesOf(
   const refused: ProposalsRefused[] = [];
   let run: { ballot: Ballot | undefined; message: ProposalsChosen } | undefined;
   let refusal: { answer: Refused; message: ProposalsRefused } | undefined;
-  for (const { sequence, answer } of answers) {
+  for (const { sequence, count, answer } of answers) {
     if (answer.kind === 'chosen') {
       const { slot, ballot, leader } = answer;
       const message = run?.message;
@@ -264,15 +277,15 @@ function rangesOf(
         message.leader === leader &&
         isSame(run.ballot, ballot)
       ) {
-        message.count++;
+        message.count += count;
         continue;
       }
       const wire = ballot === undefined ? undefined : writeBallot(ballot);
-      run = { ballot, message: { firstSequence: sequence, count: 1, firstSlot: slot, ballot: wire, leader } };
+      run = { ballot, message: { firstSequence: sequence, count, firstSlot: slot, ballot: wire, leader } };
       chosen.push(run.message);
-    } else if (refusal !== undefined && continues(refusal, sequence, answer)) refusal.message.count++;
+    } else if (refusal !== undefined && continues(refusal, sequence, answer)) refusal.message.count += count;
     else {
-      refusal = { answer, message: refusedOf(sequence, answer, addressOf) };
+      refusal = { answer, message: refusedOf(sequence, count, answer, addressOf) };
       refused.push(refusal.message);
     }
   }
@@ -297,13 +310,14 @@ function continues(last: { answer: Refused; message: ProposalsRefused }, sequenc
 
 function refusedOf(
   firstSequence: number,
+  count: number,
   answer: Refused,
   addressOf: (proposer: number) => string | undefined,
 ): ProposalsRefused {
   const { code, message, outcome, leader } = answer;
   return {
     firstSequence,
-    count: 1,
+    count,
     code: codeNumber(code),
     message,
     outcome: OUTCOMES.indexOf(outcome) as ProposalsRefused['outcome'],

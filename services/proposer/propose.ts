@@ -1,10 +1,10 @@
 /** The calls of clients that are no streams of proposals: one proposal, a session, a move of leadership. */
-import { bytesEqual } from '../../shared/base/batch.ts';
+import { Batch, bytesEqual } from '../../shared/base/batch.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { Log } from '../../shared/base/log.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
+import { encodeCommands, encodeEntry } from '../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG, sessionOpening } from '../../shared/machine/machines.ts';
 import type { Answer, Chosen, Refused } from '../../shared/paxos/peers.ts';
 import type { Call, Stream } from '../../shared/wire/calls.ts';
@@ -113,12 +113,13 @@ export class Propose {
     const { intake, ownSessions } = this.#node;
     checkProposing(demand.header, this.#ports.expected, origin);
     audit(this.#ports, log, origin);
-    const asked = { log, protocol, retry, timeoutMs, onProgress, origin };
+    const ask = (entries: Batch): Promise<Answer> =>
+      intake.ask({ log, entries, protocol, decree: demand.decree, retry, timeoutMs, onProgress, origin });
     if (demand.decree) {
       // A decree has no session. The client id only shows whose value was chosen.
       const client = demand.client ?? this.#ports.newId();
       const entry = encodeEntry({ kind: 'decree', client, payload });
-      const chosen = this.#chosen(await intake.ask({ ...asked, entry, decree: true }));
+      const chosen = this.#chosen(await ask(Batch.of([entry])));
       const value = decreeIn(chosen.entry);
       if (chosen.entry === undefined || value === undefined) throw new RefusedError(noDecree(log, retry), undefined);
       const own = bytesEqual(chosen.entry, entry);
@@ -129,8 +130,7 @@ export class Propose {
       const own = await ownSessions.propose(log, payload, timeoutMs, onProgress, way, origin);
       return this.#responseOf(demand, this.#chosen(own.answer), own);
     }
-    const entry = encodeEntry({ kind: 'command', ...place, payload });
-    return this.#responseOf(demand, this.#chosen(await intake.ask({ ...asked, entry })), place);
+    return this.#responseOf(demand, this.#chosen(await ask(encodeCommands(place, [payload]))), place);
   }
 
   /** The same, with progress until the answer. One proposal causes few progress messages, so they need no limit. */
@@ -162,9 +162,9 @@ export class Propose {
     timeoutMs: number,
     protocol: 'multi' | 'fast',
   ): Promise<number> {
-    const entry = encodeEntry(sessionOpening(log, client));
+    const entries = Batch.of([encodeEntry(sessionOpening(log, client))]);
     // A second attempt finds the session that the first one opened, so it need not be marked as a retry.
-    return this.#chosen(await this.#node.intake.ask({ log, entry, protocol, retry: false, timeoutMs, origin })).slot;
+    return this.#chosen(await this.#node.intake.ask({ log, entries, protocol, retry: false, timeoutMs, origin })).slot;
   }
 
   async moveLeader(request: MoveLeaderRequest, call: Call): Promise<MoveLeaderResponse> {

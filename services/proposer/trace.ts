@@ -1,5 +1,7 @@
 /** The trace of a proposer: proposals and their answers, both phases as it sees them, and changes of leadership. */
+import type { Batch } from '../../shared/base/batch.ts';
 import type { FromAcceptor, ToAcceptor } from '../../shared/paxos/messages.ts';
+import { answerAt, eachRange } from '../../shared/paxos/peers.ts';
 import type { Answer, PeerMessage } from '../../shared/paxos/peers.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { Proposal, ProposerEffect } from '../../shared/paxos/proposer/context.ts';
@@ -13,13 +15,21 @@ import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';
 /** Limit for forwarded proposals whose log is kept, because their answers do not name it. */
 const FORWARDED_MAX = 20_000;
 
+/** What is recorded of a proposal. */
+interface Subject {
+  readonly log: string;
+  readonly count: number;
+  /** Of its first entry, if ids are shown. Each entry then has its own events. */
+  readonly id: ProposalId | undefined;
+}
+
 export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect> {
   readonly tracer: Tracer;
   /** The ids of the acceptors, by position. They change with the configuration. */
   acceptors: readonly number[];
   #cause = 0;
   /** The proposals that peers have now, by the number that their answer will carry. */
-  readonly #forwarded = new Map<number, Pick<TraceDraft, 'log' | 'proposal'>>();
+  readonly #forwarded = new Map<number, Subject>();
 
   constructor(tracer: Tracer, acceptors: readonly number[]) {
     this.tracer = tracer;
@@ -53,49 +63,84 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
     }
   }
 
-  #propose({ log, entry, protocol }: ProposerEvent & { kind: 'propose' }): void {
+  #propose(event: ProposerEvent & { kind: 'propose' }): void {
     const { newest } = this.tracer;
-    const proposal = this.#idOf(entry, protocol);
-    const word = isOpening(entry) ? 'session' : protocol;
+    const { log, count, id } = this.#subjectOf(event, event.protocol);
+    const word = isOpening(event.entries.first) ? 'session' : event.protocol;
     const isOneMore = newest?.kind === 'proposed' && newest.log === log && newest.word === 'multi' && word === 'multi';
-    if (proposal === undefined && isOneMore) newest.count++;
-    else this.#cause = this.tracer.record({ kind: 'proposed', log, count: 1, proposal, word });
+    if (id === undefined && isOneMore) newest.count += count;
+    else
+      for (const proposal of idsFrom(id, count))
+        this.#cause = this.tracer.record({
+          kind: 'proposed',
+          log,
+          count: id === undefined ? count : 1,
+          proposal,
+          word,
+        });
   }
 
-  /** The id of a proposal, if it is to be shown: reading it costs more than the rest of the event. */
-  #idOf(entry: Uint8Array, protocol: Proposal['protocol']): ProposalId | undefined {
-    return this.tracer.wants.ids || protocol !== 'multi' ? proposalOf(entry) : undefined;
+  /** Reading an id costs more than the rest of the event. */
+  #subjectOf({ log, entries }: { log: string; entries: Batch }, protocol: Proposal['protocol'] = 'multi'): Subject {
+    const id = this.tracer.wants.ids || protocol !== 'multi' ? proposalOf(entries.first) : undefined;
+    return { log, count: entries.count, id };
   }
 
-  #ended({ log, entry, protocol, via }: Proposal, answer: Answer): void {
-    const { newest } = this.tracer;
-    const proposal = this.#idOf(entry, protocol);
-    const draft = { log, proposal, cause: this.#cause, ...answerDraft(answer) };
-    if (via !== undefined) {
-      const peer = proposer(via.peer);
-      this.tracer.record({ ...draft, kind: 'sent', message: 'forwarded', peer, number: via.id });
-      return;
-    }
-    const isNext =
-      newest?.kind === 'answered' && newest.log === log && Number(newest.first) + newest.count === draft.first;
-    if (proposal === undefined && isNext) newest.count++;
-    else if (answer.kind === 'chosen' && protocol === 'fast')
-      this.tracer.record({ ...draft, kind: 'answered', why: answer.path ?? 'classic' });
-    else this.tracer.record({ ...draft, kind: 'answered' });
+  #ended(ended: Proposal, whole: Answer): void {
+    const { log, protocol, via } = ended;
+    eachAnswer(this.#subjectOf(ended, protocol), whole, (answer, count, proposal) => {
+      const { newest } = this.tracer;
+      const draft = { log, proposal, cause: this.#cause, ...answerDraft(answer, count) };
+      const isNext =
+        newest?.kind === 'answered' && newest.log === log && Number(newest.first) + newest.count === draft.first;
+      if (via !== undefined)
+        this.tracer.record({ ...draft, kind: 'sent', message: 'forwarded', peer: proposer(via.peer), number: via.id });
+      else if (proposal === undefined && isNext) newest.count += count;
+      else if (answer.kind === 'chosen' && protocol === 'fast')
+        this.tracer.record({ ...draft, kind: 'answered', why: answer.path ?? 'classic' });
+      else this.tracer.record({ ...draft, kind: 'answered' });
+    });
   }
 
   #sent(peer: TraceMember, message: ToAcceptor | PeerMessage): void {
-    recordMessage(this.tracer, 'sent', peer, message, { cause: this.#cause });
-    if (message.kind !== 'forward') return;
-    const { id, log, entry } = message;
-    this.#forwarded.set(id, { log, proposal: this.#idOf(entry, 'multi') });
+    const cause = this.#cause;
+    if (message.kind !== 'forward') return void recordMessage(this.tracer, 'sent', peer, message, { cause });
+    const subject = this.#subjectOf(message);
+    for (const proposal of idsFrom(subject.id, subject.count))
+      recordMessage(this.tracer, 'sent', peer, message, { cause, proposal });
+    this.#forwarded.set(message.id, subject);
     if (this.#forwarded.size <= FORWARDED_MAX) return;
     const [oldest = 0] = this.#forwarded.keys();
     this.#forwarded.delete(oldest);
   }
 
   #received(peer: TraceMember, message: FromAcceptor | PeerMessage): void {
-    const whose = message.kind === 'forwarded' ? this.#forwarded.get(message.id) : undefined;
-    this.#cause = recordMessage(this.tracer, 'received', peer, message, whose);
+    const record = (what: typeof message, more?: Partial<TraceDraft>): void => {
+      this.#cause = recordMessage(this.tracer, 'received', peer, what, more);
+    };
+    if (message.kind === 'forward') {
+      const { id, count } = this.#subjectOf(message);
+      for (const proposal of idsFrom(id, count)) record(message, { proposal });
+      return;
+    }
+    const subject = message.kind === 'forwarded' ? this.#forwarded.get(message.id) : undefined;
+    if (message.kind !== 'forwarded' || subject === undefined) return record(message);
+    eachAnswer(subject, message.answer, (answer, count, proposal) => {
+      record({ ...message, answer }, { log: subject.log, proposal, ...answerDraft(answer, count) });
+    });
   }
+}
+
+/** One for each entry of a proposal; without an id, one for all. */
+function idsFrom(id: ProposalId | undefined, count: number): (ProposalId | undefined)[] {
+  return id === undefined ? [id] : Array.from({ length: count }, (_, at) => ({ ...id, sequence: id.sequence + at }));
+}
+
+function eachAnswer(
+  { id, count }: Subject,
+  whole: Answer,
+  visit: (answer: Answer, count: number, id: ProposalId | undefined) => void,
+): void {
+  if (id === undefined) eachRange(whole, count, (answer, _, length) => visit(answer, length, undefined));
+  else idsFrom(id, count).forEach((each, at) => visit(answerAt(whole, at), 1, each));
 }

@@ -20,6 +20,8 @@ export interface Item {
   readonly log: string;
   readonly client: string | undefined;
   readonly bytes: number;
+  /** Of its entries. */
+  readonly count: number;
 }
 
 interface Lane<T> {
@@ -48,6 +50,7 @@ export class Window<T extends Item> {
     this.#start = start;
   }
 
+  /** Entries. */
   get waiting(): number {
     return this.#waiting;
   }
@@ -62,7 +65,7 @@ export class Window<T extends Item> {
     }
     if (this.#waiting === 0 && this.#used < WINDOW_BYTES && lane.bytes < LOG_BYTES_MAX) return this.#begin(lane, item);
     lane.waiting.push(item.client, item);
-    this.#waiting++;
+    this.#waiting += item.count;
     this.#serve(lane);
   }
 
@@ -82,9 +85,10 @@ export class Window<T extends Item> {
     const items: T[] = [];
     if (this.#waiting === 0) return items;
     for (const lane of this.#lanes.values()) {
-      this.#waiting -= lane.waiting.drop((item) => isMet(item) && items.push(item) > 0);
+      lane.waiting.drop((item) => isMet(item) && items.push(item) > 0);
       this.#review(lane);
     }
+    for (const { count } of items) this.#waiting -= count;
     return items;
   }
 
@@ -124,7 +128,7 @@ export class Window<T extends Item> {
     for (const end = Math.min(LOG_BYTES_MAX, lane.bytes + bytes); lane.bytes < end;) {
       const item = lane.waiting.shift();
       if (item === undefined) return;
-      this.#waiting--;
+      this.#waiting -= item.count;
       this.#begin(lane, item);
     }
   }

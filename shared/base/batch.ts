@@ -56,6 +56,12 @@ export class Batch {
     return out;
   }
 
+  /** The first value, as a view. */
+  get first(): Uint8Array {
+    const { start, end } = frame(this.bytes, 0);
+    return this.bytes.subarray(start, end);
+  }
+
   /** The values at positions [from, to), as a view. */
   slice(from: number, to: number): Batch {
     if (from === 0 && to === this.count) return this;

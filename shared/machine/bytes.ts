@@ -117,13 +117,17 @@ export class ByteReader {
     throw this.fault('holds a number of more than 10 bytes');
   }
 
+  /** Passes over the next `length` bytes; returns where they begin. */
+  skip(length: number): number {
+    const at = this.#at;
+    if (at + length > this.#bytes.length) throw this.fault(`ends inside a field of ${length} bytes at byte ${at}`);
+    this.#at = at + length;
+    return at;
+  }
+
   /** The next `length` bytes, as a view. */
   raw(length: number): Uint8Array {
-    const end = this.#at + length;
-    if (end > this.#bytes.length) throw this.fault(`ends inside a field of ${length} bytes at byte ${this.#at}`);
-    const view = this.#bytes.subarray(this.#at, end);
-    this.#at = end;
-    return view;
+    return this.#bytes.subarray(this.skip(length), this.#at);
   }
 
   hex(length: number): string {

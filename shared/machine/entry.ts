@@ -3,6 +3,7 @@
  * every slot. The bytes are those of a protobuf encoder: fields in order, defaults left out.
  */
 import { assertNever } from '../base/assert.ts';
+import { Batch } from '../base/batch.ts';
 import { SynodError } from '../base/errors.ts';
 import { ByteReader, putHex, putVarint, toHex, varintSize } from './bytes.ts';
 
@@ -35,6 +36,9 @@ export interface Command {
   readonly payload: Uint8Array;
 }
 
+/** Where a command stands in its session. */
+type Place = Omit<Command, 'kind' | 'payload'>;
+
 /** The value of a decree, which needs no session. */
 export interface Decree {
   readonly kind: 'decree';
@@ -55,57 +59,70 @@ const KIND = { noOp: 1, openSession: 2, command: 3, decree: 4, openMachineSessio
 const CLIENT_BYTES = 16;
 const NO_OP: NoOp = { kind: 'no-op' };
 const NOTHING = new Uint8Array(0);
+const NO_PLACE: Place = { client: '', session: 0, sequence: 0, acknowledged: 0 };
 
 /** The protobuf bytes of an entry. Throws INVALID_ARGUMENT for a client id that is not 32 lower-case hex digits. */
 export function encodeEntry(entry: Entry): Uint8Array {
   switch (entry.kind) {
     case 'no-op':
       return Uint8Array.of(0x08, KIND.noOp);
-    case 'open-session':
-      return encode(
-        entry.beginsFingerprint === true ? KIND.openMachineSession : KIND.openSession,
-        entry.client,
-        0,
-        0,
-        0,
-        NOTHING,
-      );
+    case 'open-session': {
+      const kind = entry.beginsFingerprint === true ? KIND.openMachineSession : KIND.openSession;
+      return encode(kind, { ...NO_PLACE, client: entry.client }, NOTHING);
+    }
     case 'command':
-      return encode(KIND.command, entry.client, entry.session, entry.sequence, entry.acknowledged, entry.payload);
+      return encode(KIND.command, entry, entry.payload);
     case 'decree':
-      return encode(KIND.decree, entry.client, 0, 0, 0, entry.payload);
+      return encode(KIND.decree, { ...NO_PLACE, client: entry.client }, entry.payload);
     default:
       return assertNever(entry);
   }
 }
 
-function encode(
-  kind: number,
-  client: string,
-  session: number,
-  sequence: number,
-  acknowledged: number,
-  payload: Uint8Array,
-): Uint8Array {
+/** Commands with consecutive sequence numbers from that of `place` on, in one buffer. Throws as `encodeEntry` does. */
+export function encodeCommands(place: Place, payloads: readonly Uint8Array[]): Batch {
+  let total = 0;
+  for (let i = 0; i < payloads.length; i++) {
+    const size = sizeOf(place, i, payloads[i] as Uint8Array);
+    total += 1 + varintSize(size) + size;
+  }
+  const bytes = new Uint8Array(total);
+  for (let i = 0, at = 0; i < payloads.length; i++) {
+    const payload = payloads[i] as Uint8Array;
+    // The framing of a batch: field 1 of `Values`.
+    at = putField(bytes, at, 0x0a, sizeOf(place, i, payload));
+    at = put(bytes, at, KIND.command, place, i, payload);
+  }
+  return Batch.from(bytes, payloads.length);
+}
+
+function encode(kind: number, place: Place, payload: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(sizeOf(place, 0, payload));
+  put(bytes, 0, kind, place, 0, payload);
+  return bytes;
+}
+
+/** `offset`, here and below, is added to the sequence number. */
+function sizeOf({ session, sequence, acknowledged }: Place, offset: number, { length }: Uint8Array): number {
+  const numbers = fieldSize(session) + fieldSize(sequence + offset) + fieldSize(acknowledged);
+  return 2 + 2 + CLIENT_BYTES + numbers + fieldSize(length) + length;
+}
+
+function put(bytes: Uint8Array, at: number, kind: number, place: Place, offset: number, payload: Uint8Array): number {
+  const { client } = place;
   if (client.length !== CLIENT_BYTES * 2)
     throw new SynodError('INVALID_ARGUMENT', `client id "${client}" has ${client.length} hex digits instead of 32`);
-  const payloadSize = payload.length === 0 ? 0 : 1 + varintSize(payload.length) + payload.length;
-  const size = 2 + 2 + CLIENT_BYTES + fieldSize(session) + fieldSize(sequence) + fieldSize(acknowledged) + payloadSize;
-  const bytes = new Uint8Array(size);
-  bytes[0] = 0x08;
-  bytes[1] = kind;
-  bytes[2] = 0x12;
-  bytes[3] = CLIENT_BYTES;
-  let at = putHex(bytes, 4, client);
-  at = putField(bytes, at, 0x18, session);
-  at = putField(bytes, at, 0x20, sequence);
-  at = putField(bytes, at, 0x28, acknowledged);
-  if (payload.length > 0) {
-    bytes[at++] = 0x32;
-    at = putVarint(bytes, at, payload.length);
-    bytes.set(payload, at);
-  }
-  return bytes;
+  bytes[at++] = 0x08;
+  bytes[at++] = kind;
+  bytes[at++] = 0x12;
+  bytes[at++] = CLIENT_BYTES;
+  at = putHex(bytes, at, client);
+  at = putField(bytes, at, 0x18, place.session);
+  at = putField(bytes, at, 0x20, place.sequence + offset);
+  at = putField(bytes, at, 0x28, place.acknowledged);
+  at = putField(bytes, at, 0x32, payload.length);
+  bytes.set(payload, at);
+  return at + payload.length;
 }
 
 function fieldSize(n: number): number {
@@ -125,7 +142,8 @@ function putField(bytes: Uint8Array, at: number, tag: number, n: number): number
 export function decodeEntry(bytes: Uint8Array): Entry | UnknownEntry {
   const reader = new ByteReader(bytes, 'an entry');
   let kind = 0;
-  let client: Uint8Array = NOTHING;
+  let clientAt = 0;
+  let clientBytes = 0;
   let session = 0;
   let sequence = 0;
   let acknowledged = 0;
@@ -133,28 +151,24 @@ export function decodeEntry(bytes: Uint8Array): Entry | UnknownEntry {
   while (!reader.ended) {
     const tag = reader.varint();
     if (tag === 0x08) kind = reader.varint();
-    else if (tag === 0x12) client = reader.raw(reader.varint());
+    else if (tag === 0x12) clientAt = reader.skip((clientBytes = reader.varint()));
     else if (tag === 0x18) session = reader.varint();
     else if (tag === 0x20) sequence = reader.varint();
     else if (tag === 0x28) acknowledged = reader.varint();
     else if (tag === 0x32) payload = reader.raw(reader.varint());
     else skipField(reader, tag);
   }
-  switch (kind) {
-    case KIND.noOp:
-      return NO_OP;
-    case KIND.openSession:
-      return { kind: 'open-session', client: clientOf(reader, client) };
-    case KIND.openMachineSession:
-      return { kind: 'open-session', client: clientOf(reader, client), beginsFingerprint: true };
-    case KIND.command:
-      checkNumbers(reader, sequence, acknowledged);
-      return { kind: 'command', client: clientOf(reader, client), session, sequence, acknowledged, payload };
-    case KIND.decree:
-      return { kind: 'decree', client: clientOf(reader, client), payload };
-    default:
-      return { kind: 'unknown', number: kind };
-  }
+  if (kind === KIND.noOp) return NO_OP;
+  if (ID_KINDS[kind] === undefined) return { kind: 'unknown', number: kind };
+  if (kind === KIND.command) checkNumbers(reader, sequence, acknowledged);
+  if (clientBytes !== CLIENT_BYTES)
+    throw reader.fault(`has a client id of ${clientBytes} bytes instead of ${String(CLIENT_BYTES)}`);
+  const client = clientOf(bytes, clientAt);
+  if (kind === KIND.command) return { kind: 'command', client, session, sequence, acknowledged, payload };
+  if (kind === KIND.decree) return { kind: 'decree', client, payload };
+  return kind === KIND.openSession
+    ? { kind: 'open-session', client }
+    : { kind: 'open-session', client, beginsFingerprint: true };
 }
 
 /** `encodeEntry` puts the kind and the id of an entry into its first bytes. */
@@ -187,10 +201,16 @@ export function readEntryId(head: Uint8Array): EntryId {
 
 const ID_KINDS = [undefined, undefined, 'open-session', 'command', 'decree', 'open-session'] as const;
 
-function clientOf(reader: ByteReader, client: Uint8Array): string {
-  if (client.length !== CLIENT_BYTES)
-    throw reader.fault(`has a client id of ${client.length} bytes instead of ${String(CLIENT_BYTES)}`);
-  return toHex(client);
+/** Neighbours in a log mostly have one client, and a session table looks up a string that it has seen much faster. */
+const lastClient = { bytes: new Uint8Array(CLIENT_BYTES), hex: '0'.repeat(2 * CLIENT_BYTES) };
+
+function clientOf(bytes: Uint8Array, at: number): string {
+  const last = lastClient.bytes;
+  let same = 0;
+  while (same < CLIENT_BYTES && last[same] === bytes[at + same]) same++;
+  if (same === CLIENT_BYTES) return lastClient.hex;
+  for (; same < CLIENT_BYTES; same++) last[same] = bytes[at + same] as number;
+  return (lastClient.hex = toHex(last));
 }
 
 function checkNumbers(reader: ByteReader, sequence: number, acknowledged: number): void {

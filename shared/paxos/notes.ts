@@ -92,7 +92,7 @@ export type Note =
   | { readonly kind: 'collision'; readonly log: string; readonly slot: number; readonly ballot: Ballot }
   /** The proposer that opened a fast ballot uses the votes there as promises of its successor, `ballot`, in this slot only. */
   | { readonly kind: 'recovering'; readonly log: string; readonly slot: number; readonly ballot: Ballot }
-  | { readonly kind: 'forwarded'; readonly log: string; readonly to: number }
+  | { readonly kind: 'forwarded'; readonly log: string; readonly to: number; readonly count: number }
   /** The replies of acceptors about a log, or a value in it, break the rules: the log stops at this proposer, and others continue. */
   | { readonly kind: 'stopped'; readonly log: string; readonly why: string }
   | { readonly kind: 'peer'; readonly proposer: number; readonly change: 'up' | 'silent' | 'refused' }

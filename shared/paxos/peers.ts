@@ -1,4 +1,5 @@
 /** Messages between proposers, and the answers to proposals. */
+import type { Batch } from '../base/batch.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import type { Ballot } from './ballot.ts';
 
@@ -50,7 +51,7 @@ export interface Forward {
   /** The sender's start. The next start reuses ids, and must not take a reply to this one for its own. */
   readonly incarnation: string;
   readonly log: string;
-  readonly entry: Uint8Array;
+  readonly entries: Batch;
   /** The same id was sent before: by the client, by a forwarding proposer, or by a leader (R12). */
   readonly retry: boolean;
   /**
@@ -104,10 +105,31 @@ export type Progress =
   /** No more progress is reported: too many proposals are followed. */
   | { readonly kind: 'untold' };
 
-/** How a proposal ended. */
+/** How a proposal ended: its entries are chosen in consecutive slots, or all are refused, unless there is a `rest`. */
 export type Answer = Chosen | Refused;
 
-export interface Chosen {
+interface Uneven {
+  /** If the entries fared differently, the answer is that of the first, and these are those of each of the others. */
+  readonly rest?: readonly Answer[] | undefined;
+}
+
+/** The answer to one entry of a proposal. */
+export function answerAt(answer: Answer, at: number): Answer {
+  if (answer.rest !== undefined) return answer.rest[at - 1] ?? { ...answer, rest: undefined };
+  return at === 0 || answer.kind === 'refused' ? answer : { ...answer, slot: answer.slot + at };
+}
+
+/** Visits the ranges of a proposal's `count` entries, each with an answer that has no `rest`. */
+export function eachRange(
+  answer: Answer,
+  count: number,
+  visit: (answer: Answer, at: number, count: number) => void,
+): void {
+  if (answer.rest === undefined) return visit(answer, 0, count);
+  for (let at = 0; at < count; at++) visit(answerAt(answer, at), at, 1);
+}
+
+export interface Chosen extends Uneven {
   readonly kind: 'chosen';
   readonly slot: number;
   /** The ballot at which the answering proposer saw it chosen; undefined if it learned of it later (a retry). */
@@ -131,7 +153,7 @@ export interface Chosen {
  */
 export type Path = 'fast' | 'recovered' | 'classic';
 
-export interface Refused {
+export interface Refused extends Uneven {
   readonly kind: 'refused';
   readonly code: Code;
   readonly message: string;

@@ -5,7 +5,7 @@ import type { FromAcceptor, LearnerToAcceptor, ToAcceptor, ToLearner, VoteRange 
 import type { Answer, PeerMessage } from '../paxos/peers.ts';
 import { TRACE_LIMITS } from '../wire/codec/trace.ts';
 import type { TracedVotes, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
-import { payloadOf, proposalOf } from './proposal-match.ts';
+import { payloadOf } from './proposal-match.ts';
 import type { TraceDraft, Tracer } from './tracer.ts';
 
 export type Message = ToAcceptor | FromAcceptor | PeerMessage | ToLearner | LearnerToAcceptor;
@@ -66,10 +66,8 @@ function messageDraft(message: Message, tracer: Tracer): MessageDraft | undefine
     case 'fetch':
     case 'finish':
       return { message: message.kind, log: message.log, first: message.from, count: message.to - message.from };
-    case 'forward': {
-      const { log, id: number, entry } = message;
-      return { message: 'forward', log, number, proposal: tracer.wants.ids ? proposalOf(entry) : undefined };
-    }
+    case 'forward':
+      return { message: 'forward', log: message.log, number: message.id };
     case 'forwarded':
       return { message: 'forwarded', number: message.id, ...answerDraft(message.answer) };
     default:
@@ -90,14 +88,14 @@ function idleDraft(message: Message): MessageDraft | undefined {
   }
 }
 
-export function answerDraft(answer: Answer): Omit<TraceDraft, 'kind' | 'message'> {
+export function answerDraft(answer: Answer, count = 1): Omit<TraceDraft, 'kind' | 'message'> {
   if (answer.kind === 'refused')
     return {
       word: 'refused',
       outcome: answer.outcome,
       why: `${answer.code}, outcome ${answer.outcome}: ${answer.message}`,
     };
-  return { word: 'chosen', first: answer.slot, count: 1, ballot: answer.ballot };
+  return { word: 'chosen', first: answer.slot, count, ballot: answer.ballot };
 }
 
 function votesOf(tracer: Tracer, votes: readonly VoteRange[]): TracedVotes[] {

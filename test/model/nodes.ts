@@ -3,7 +3,7 @@
  * apart. Nothing of the protocol is written here.
  */
 import { setImmediate } from 'node:timers/promises';
-import type { Batch } from '../../shared/base/batch.ts';
+import { Batch } from '../../shared/base/batch.ts';
 import type { Fifo } from '../../shared/base/fifo.ts';
 import { Acceptor, type AcceptorEvent, type AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { wholeRecord } from '../../shared/paxos/acceptor/inheritance.ts';
@@ -317,7 +317,7 @@ export class ProposerInWorld extends ModelNode {
           kind: 'propose',
           token,
           log: LOG,
-          entry: bytesOf(value),
+          entries: Batch.of([bytesOf(value)]),
           protocol,
           decree: this.#isDecree,
           retry: false,

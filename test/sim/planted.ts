@@ -221,8 +221,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a refusal of what was sent before says that it had no effect',
-    find: 'const wasSent = proposal.sent || proposal.retry;',
-    replace: 'const wasSent = false as boolean;',
+    find: 'if (!proposal.sent && !proposal.retry) return given;',
+    replace: 'if (true as boolean) return given;',
   },
   {
     name: 'a read joins a question that was on its way before it came',

@@ -114,7 +114,7 @@ export class TraceWorld {
   ): void {
     const { protocol, decree = false, retry = false } = how;
     const token = ++this.#token;
-    const event = { token, log, entry: entryOf(value), protocol, decree, retry, timeoutMs: 5_000 };
+    const event = { token, log, entries: Batch.of([entryOf(value)]), protocol, decree, retry, timeoutMs: 5_000 };
     this.#proposer(node, { kind: 'propose', ...event });
     this.#drain();
   }

@@ -274,7 +274,9 @@ function close({ heartbeats, forwarding, member }: Peer): void {
 function bytesOf(message: PeerMessage): number {
   switch (message.kind) {
     case 'forward':
-      return 80 + message.log.length + message.entry.length;
+      return 80 + message.log.length + message.entries.bytes.length;
+    case 'forwarded':
+      return 120 + 400 * (message.answer.rest?.length ?? 0);
     case 'led-change':
       return 80 + 120 * (message.added.length + message.removed.length);
     default:

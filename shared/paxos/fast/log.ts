@@ -7,7 +7,6 @@
  * An answer needs every slot below to be chosen, and the session table up to there (R12). This proposer feeds its copy
  * of the table with each slot that it saw chosen; where it missed one, it asks a learner that applied the slot.
  */
-import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Fifo } from '../../base/fifo.ts';
 import {
@@ -124,7 +123,7 @@ export class FastLog {
       if (proposal === undefined || (proposal.via !== undefined && this.#admission === undefined)) return;
       this.#queue.shift();
       if (proposal.done) continue;
-      const verdict = proposal.via === undefined ? undefined : this.#admission?.check(proposal.entry);
+      const verdict = proposal.via === undefined ? undefined : this.#admission?.check(proposal.entries.first);
       if (verdict?.kind === 'invalid') answer(this.#ctx, proposal, judged(proposal, verdict.refused));
       else this.#send(proposal);
     }
@@ -149,7 +148,7 @@ export class FastLog {
 
   #send(proposal: Proposal): void {
     const ctx = this.#ctx;
-    const identity = identityOf(proposal.entry);
+    const identity = identityOf(proposal.entries.first);
     const ballot = this.#ballot;
     const slot = this.#next;
     const flight: Flight = {
@@ -166,13 +165,13 @@ export class FastLog {
       highest: -1,
       resolving: undefined,
     };
-    flight.votes.expect(identity, proposal.entry);
+    flight.votes.expect(identity, proposal.entries.first);
     this.#flight = flight;
     if (!this.#isOpen(flight) || slot >= LIMITS.slotsMax) return this.#leave('unreachable', 'classic');
     sentIn(proposal, slot);
-    const batch = Batch.of([proposal.entry]);
+    const batch = proposal.entries;
     sendTo(ctx, undefined, { kind: 'accept', log: this.log, ballot, first: slot, batch, watermark: this.#watermark });
-    this.#ports.onSent(slot, identity, proposal.entry);
+    this.#ports.onSent(slot, identity, proposal.entries.first);
   }
 
   // ── votes ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -237,8 +236,8 @@ export class FastLog {
     // R12: the table has every slot below. Otherwise a learner that applied the slot says what became of the proposal.
     if (this.#admission === undefined || this.#fed !== flight.slot) return this.#resolve(flight, 'fast');
     const { proposal } = flight;
-    const verdict = this.#admission.check(proposal.entry);
-    this.#feed(flight.slot, proposal.entry);
+    const verdict = this.#admission.check(proposal.entries.first);
+    this.#feed(flight.slot, proposal.entries.first);
     // R15: it was sent once, to this slot, and has no effect there.
     if (verdict.kind === 'refused' && !proposal.retry) proposal.sent = false;
     this.#tell(flight, verdict, 'fast');
@@ -344,7 +343,7 @@ export class FastLog {
 
   /** The table is complete past the flight's slot. */
   #decide(flight: Flight, admission: Admission, path: Path): void {
-    const verdict = admission.check(flight.proposal.entry);
+    const verdict = admission.check(flight.proposal.entries.first);
     if (verdict.kind === 'new') return this.#again(flight);
     this.#tell(flight, verdict, path);
   }

@@ -1,4 +1,5 @@
 /** What the parts of a proposer share: its options, events and effects, and the context of the present step. */
+import type { Batch } from '../../base/batch.ts';
 import { BusyMap } from '../../base/busy-map.ts';
 import { ballotIn, CLASSIC, type Ballot, type Owner } from '../ballot.ts';
 import type { FromAcceptor, Promised, ToAcceptor } from '../messages.ts';
@@ -109,21 +110,23 @@ export interface Proposal {
   /** The shell's name for it. Proposals that peers forwarded have negative ones. */
   readonly token: number;
   readonly log: string;
-  readonly entry: Uint8Array;
+  /**
+   * They stay together until the answer, and fit into one Accept. A decree, a FAST proposal and one that reports its
+   * progress have one.
+   */
+  readonly entries: Batch;
   /** It was sent before under the same id. */
   retry: boolean;
   /** It left this proposer: whatever happens now, its outcome is unknown until it is answered. */
   sent: boolean;
-  /**
-   * The session table refuses it. Its caller is told once the slot is chosen, which confirms what the table was fed.
-   */
-  refusal?: Refused;
+  /** What the leader's session table says. The caller is told once the slots are chosen, which confirms what the table was fed. */
+  due: Answer | undefined;
   /** It was forwarded twice already, so it goes no further. */
   readonly relayed: boolean;
   /** Its client asked for FAST, and it did not collide, which would take a leader. */
   fast?: boolean;
   /** It is for slot 0, and needs no leader. */
-  readonly isDecree?: true;
+  readonly isDecree: boolean;
   /** Why a FAST proposal went to a leader. */
   path?: Path;
   /** It was answered, or its caller gave up: any part that still holds it drops it. */
@@ -138,7 +141,7 @@ export interface Proposal {
   readonly protocol: 'basic' | 'multi' | 'fast';
   /** The value of `retry` when it came. */
   readonly cameAsRetry: boolean;
-  /** The last slot in which it was sent from here, and the one before; −1 for none. */
+  /** The last slot from which on it was sent from here, and the one before; −1 for none. */
   lastSlot: number;
   earlierSlot: number;
   /** How often it was sent from here, to acceptors or to a leader. */
@@ -158,7 +161,7 @@ export type ProposerEvent =
       readonly kind: 'propose';
       readonly token: number;
       readonly log: string;
-      readonly entry: Uint8Array;
+      readonly entries: Batch;
       readonly protocol: 'basic' | 'multi' | 'fast';
       /** It is a decree: the value of slot 0. A Basic proposal always is one, a Multi proposal never. */
       readonly decree?: boolean;

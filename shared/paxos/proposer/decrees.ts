@@ -43,7 +43,7 @@ export class Decrees {
   }
 
   propose(proposal: Proposal, protocol: 'basic' | 'fast'): void {
-    const { log, entry } = proposal;
+    const { log, entries } = proposal;
     const known = this.#decrees.get(log);
     if (known !== undefined) {
       // The value that this attempt has chosen is the answer to all proposals that come in the meantime.
@@ -52,10 +52,10 @@ export class Decrees {
     }
     const waiting = [proposal];
     // The value of a proposal that still waits when the attempt sends it. (A value at ballot zero is sent now.)
-    const current = (): Uint8Array => (waiting.find((each) => !each.done) ?? waiting[0] ?? proposal).entry;
+    const current = (): Uint8Array => (waiting.find((each) => !each.done) ?? waiting[0] ?? proposal).entries.first;
     const attempt =
       protocol === 'fast'
-        ? new FastDecree(this.#ctx, log, entry, current)
+        ? new FastDecree(this.#ctx, log, entries.first, current)
         : new Round(this.#ctx, log, { kind: 'decree', entry: current }, 0);
     const decree = { attempt, waiting, watched: new WatchedDecree(this.#ctx, waiting) };
     this.#decrees.set(log, decree);
@@ -110,7 +110,7 @@ export class Decrees {
       const [first] = waiting.splice(0, waiting.length, ...left);
       // R14: the attempt holds the value of the first, which no limit counts any more. So the others start over if it
       // is large.
-      if (left.length > 0 && (first === left[0] || (first?.entry.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
+      if (left.length > 0 && (first === left[0] || (first?.entries.first.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
       this.#decrees.delete(log);
       // Start with the value that expires last; otherwise the next expiry would end the new attempt, too.
       left.sort((a, b) => b.deadline - a.deadline);

@@ -5,6 +5,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
 import type { Found } from '../phase1.ts';
+import { entriesIn } from './proposals.ts';
 import { note, type Admission, type Context, type Proposal } from './context.ts';
 
 export interface Flight {
@@ -123,14 +124,14 @@ export function newFlights(ctx: Context, ballot: Ballot, first: number, batches:
 }
 
 export interface LeaderFlight extends Flight {
-  /** Slot for slot; undefined for no-ops and for what an earlier leader proposed. */
+  /** Those whose entries it holds; undefined for no-ops and for what an earlier leader proposed. */
   readonly proposals: readonly Proposal[] | undefined;
 }
 
 /** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
 const OPEN_BYTES_MAX = 128 * 1024 * 1024;
 
-/** Approximate memory of a proposal, besides its entry. */
+/** Approximate memory of a proposal, besides its entries. */
 const PROPOSAL_BYTES = 512;
 
 /** What a leader has in flight: every slot from the first that is not known to be chosen up to the next free one. */
@@ -183,7 +184,7 @@ export class LeaderFlights {
   /** The memory of the proposals in flight that nobody waits for any more. The batch has a copy of each entry. */
   get abandonedBytes(): number {
     const abandoned = this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
-    return abandoned.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
+    return abandoned.reduce((sum, { entries }) => sum + 2 * entries.bytes.length + PROPOSAL_BYTES, 0);
   }
 
   /** Gives the next free slots to a batch. No slot of this ballot ever gets another value (R2). */
@@ -225,7 +226,7 @@ export class LeaderFlights {
       assert(voters >> quorum.size === 0, 'R9', () => `slot ${slot} has a vote of no acceptor`);
       if (proposals !== undefined) {
         own++;
-        assert(proposals.length === batch.count, 'R12', () => `values and proposals from slot ${slot} differ`);
+        assert(entriesIn(proposals) >= batch.count, 'R12', () => `values from slot ${slot} on have no proposal`);
       }
       slot += batch.count;
     }

@@ -36,7 +36,7 @@ export class Forwarding {
       id,
       incarnation: ctx.self.incarnation,
       log: proposal.log,
-      entry: proposal.entry,
+      entries: proposal.entries,
       retry: proposal.retry,
       relayed: proposal.via !== undefined,
       fast: proposal.fast,
@@ -48,7 +48,7 @@ export class Forwarding {
     proposal.sent = true;
     proposal.rounds++;
     ctx.out.push({ kind: 'to-peer', to, message });
-    note(ctx, { kind: 'forwarded', log: proposal.log, to });
+    note(ctx, { kind: 'forwarded', log: proposal.log, to, count: proposal.entries.count });
     tell(ctx, proposal, { kind: 'forwarded', to });
   }
 

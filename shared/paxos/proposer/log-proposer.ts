@@ -10,7 +10,7 @@ import type { FromAcceptor, Promised, Rejected } from '../messages.ts';
 import { Campaign, leadPrepare } from './campaign.ts';
 import { Candidacy } from './candidacy.ts';
 import { Watched } from './progress.ts';
-import { CAUSE_OF, refuse } from './proposals.ts';
+import { CAUSE_OF, entriesIn, refuse } from './proposals.ts';
 import { HeardRound } from './rounds.ts';
 import { Phase2 } from './phase2.ts';
 import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './context.ts';
@@ -95,6 +95,10 @@ export class LogProposer {
 
   get queued(): number {
     return this.#queue.length;
+  }
+
+  get queuedEntries(): number {
+    return entriesIn(this.#queue.toArray());
   }
 
   get inFlight(): number {

@@ -4,7 +4,7 @@
  * the chosen prefix alone, because the leader's copy of the session table is complete before it sends a value of its
  * own (R12).
  */
-import { assert, assertNever } from '../../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import type { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -12,6 +12,7 @@ import { RangeMap } from '../../base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, checkNoConflict, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, ChosenAt, Prepare, Promised, Rejected } from '../messages.ts';
+import type { Answer } from '../peers.ts';
 import type { Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
 import { Claims } from './election.ts';
@@ -196,53 +197,59 @@ export class Phase2 {
 
   #sendBatch(queue: Fifo<Proposal>, admission: Admission): void {
     const { batchValuesMax, batchBytesMax } = this.#ctx.options;
-    const values: Uint8Array[] = [];
+    const parts: Batch[] = [];
     const proposals: Proposal[] = [];
+    let count = 0;
     let bytes = 0;
-    for (;;) {
-      const proposal = queue.peek();
-      if (proposal === undefined || values.length >= batchValuesMax) break;
-      const size = proposal.entry.length + 5;
-      if (values.length > 0 && bytes + size > batchBytesMax) break;
+    for (let proposal = queue.peek(); proposal !== undefined; proposal = queue.peek()) {
+      const { entries } = proposal;
+      if (count > 0 && (count + entries.count > batchValuesMax || bytes + entries.bytes.length > batchBytesMax)) break;
       queue.shift();
-      if (proposal.done || !this.#admits(proposal, admission)) continue;
-      const slot = this.next + values.length;
-      admission.feed(slot, proposal.entry);
-      sentIn(proposal, slot);
-      if (proposal.progress) this.#watched.sent(proposal, slot);
-      values.push(proposal.entry);
+      const part = proposal.done ? undefined : this.#admit(proposal, admission, this.next + count);
+      if (part === undefined) continue;
+      parts.push(part);
       proposals.push(proposal);
-      bytes += size;
+      count += part.count;
+      bytes += part.bytes.length;
     }
-    if (values.length === 0) return;
-    const { first, batch } = this.#send(Batch.of(values), proposals);
-    note(this.#ctx, { kind: 'batch', log: this.#log, first, values: batch.count, bytes: batch.bytes.length });
+    if (count === 0) return;
+    const { first } = this.#send(Batch.concat(parts), proposals);
+    note(this.#ctx, { kind: 'batch', log: this.#log, first, values: count, bytes });
   }
 
-  /** Whether the proposal takes a slot. Otherwise it is answered, or waits for the slot that it has already. */
-  #admits(proposal: Proposal, admission: Admission): boolean {
-    const verdict = admission.check(proposal.entry);
-    switch (verdict.kind) {
-      case 'new':
-        return true;
-      case 'refused':
-        // It is proposed like the rest and told once its slot is chosen: until then a later leader may know better
-        // (R12).
-        proposal.refusal = judged(proposal, verdict.refused);
-        return true;
-      case 'invalid':
-        answer(this.#ctx, proposal, judged(proposal, verdict.refused));
-        return false;
-      case 'taken':
-        proposal.refusal = verdict.refused;
-        this.#answerKnown(proposal, verdict.slot);
-        return false;
-      case 'known':
-        this.#answerKnown(proposal, verdict.slot);
-        return false;
-      default:
-        return assertNever(verdict);
+  /**
+   * Judges the entries of a proposal, and returns those that take the slots from `first` on. If none does, the proposal
+   * is answered, or waits for the slots that it has already.
+   */
+  #admit(proposal: Proposal, admission: Admission, first: number): Batch | undefined {
+    const sent: Uint8Array[] = [];
+    /** Of each entry; undefined while all are new. */
+    let answers: Answer[] | undefined;
+    let lastKnown = -1;
+    for (const entry of proposal.entries.values()) {
+      const verdict = admission.check(entry);
+      const slot = 'slot' in verdict ? verdict.slot : first + sent.length;
+      if (verdict.kind !== 'new') answers ??= sent.map((_, at) => this.#chosenIn(first + at));
+      answers?.push('refused' in verdict ? judged(proposal, verdict.refused) : this.#chosenIn(slot));
+      if (verdict.kind === 'known' || verdict.kind === 'taken') lastKnown = Math.max(lastKnown, slot);
+      // What the table refuses takes a slot too: until that is chosen, a later leader may know better (R12).
+      if (verdict.kind !== 'new' && verdict.kind !== 'refused') continue;
+      admission.feed(slot, entry);
+      sent.push(entry);
     }
+    const head = answers?.shift() ?? this.#chosenIn(first);
+    proposal.due = answers === undefined || answers.length === 0 ? head : { ...head, rest: answers };
+    if (sent.length === 0) return void this.#answerKnown(proposal, lastKnown);
+    const isWhole = sent.length === proposal.entries.count;
+    sentIn(proposal, isWhole ? first : -1);
+    if (proposal.progress) this.#watched.sent(proposal, first);
+    return isWhole ? proposal.entries : Batch.of(sent);
+  }
+
+  #chosenIn(slot: number): Answer {
+    // Where this leader sent the slot, it knows a ballot at which it was chosen.
+    const ballot = slot >= this.#start ? this.ballot : undefined;
+    return { kind: 'chosen', slot, ballot, entry: undefined, leader: this.#ctx.self.proposer };
   }
 
   /** Sends a batch in the next free slots. */
@@ -337,23 +344,18 @@ export class Phase2 {
       count: flight.batch.count,
       ms: this.#ctx.now - flight.since,
     });
-    if (flight.proposals === undefined) return;
-    let slot = flight.first;
-    for (const proposal of flight.proposals) this.#answerChosen(proposal, slot++);
+    for (const proposal of flight.proposals ?? []) this.#answerDue(proposal);
   }
 
-  /** The slot of the proposal is chosen, and so is every slot below. */
-  #answerChosen(proposal: Proposal, slot: number): void {
-    if (proposal.refusal !== undefined) return answer(this.#ctx, proposal, proposal.refusal);
-    // Where this leader sent the slot, it knows a ballot at which it was chosen.
-    const ballot = slot >= this.#start ? this.ballot : undefined;
-    const leader = this.#ctx.self.proposer;
-    answer(this.#ctx, proposal, { kind: 'chosen', slot, ballot, entry: undefined, leader });
+  /** The slots of the proposal are chosen, and so is every slot below. */
+  #answerDue(proposal: Proposal): void {
+    assert(proposal.due !== undefined, 'R12', () => `${this.#log}: a proposal has slots, and was not judged`);
+    answer(this.#ctx, proposal, proposal.due);
   }
 
-  /** An earlier sending of the proposal is in this slot. */
+  /** An earlier sending of the proposal ends in this slot. */
   #answerKnown(proposal: Proposal, slot: number): void {
-    if (slot < this.watermark) return this.#answerChosen(proposal, slot);
+    if (slot < this.watermark) return this.#answerDue(proposal);
     const others = this.#waiting.get(slot);
     if (others === undefined) this.#waiting.set(slot, [proposal]);
     else others.push(proposal);
@@ -365,7 +367,7 @@ export class Phase2 {
     for (const [slot, proposals] of this.#waiting) {
       if (slot >= this.watermark) continue;
       this.#waiting.delete(slot);
-      for (const proposal of proposals) this.#answerChosen(proposal, slot);
+      for (const proposal of proposals) this.#answerDue(proposal);
     }
   }
 

@@ -12,7 +12,7 @@ export const WATCHED_MAX = 1_000;
 export const CAUSE_OF = { logs: 'too-many-logs', space: 'no-space' } as const;
 
 /** What a client or a peer asks for. */
-export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs'> {
+export interface Demand extends Pick<Forward, 'log' | 'entries' | 'retry' | 'timeoutMs'> {
   readonly protocol?: Proposal['protocol'];
   readonly decree?: boolean;
   readonly progress?: boolean;
@@ -25,16 +25,17 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
   const proposal: Proposal = {
     token,
     log: demand.log,
-    entry: demand.entry,
+    entries: demand.entries,
     retry: demand.retry,
     sent: false,
     done: false,
+    due: undefined,
     since: ctx.now,
     deadline: ctx.now + demand.timeoutMs,
     via,
     relayed: demand.relayed === true,
     fast: demand.protocol === 'fast' || demand.fast === true,
-    ...((demand.protocol === 'basic' || (demand.protocol === 'fast' && demand.decree === true)) && { isDecree: true }),
+    isDecree: demand.protocol === 'basic' || (demand.protocol === 'fast' && demand.decree === true),
     progress: isWatched,
     protocol: demand.protocol ?? 'multi',
     cameAsRetry: demand.retry,
@@ -54,6 +55,12 @@ function forget(ctx: Context, proposal: Proposal): void {
   if (proposal.progress) ctx.watched--;
 }
 
+export function entriesIn(proposals: Iterable<Proposal>): number {
+  let count = 0;
+  for (const { entries } of proposals) count += entries.count;
+  return count;
+}
+
 /** R14: answered proposals count against no limit, so they must not stay in a list of those that wait. */
 export function dropDone<Key>(lists: Map<Key, Proposal[]>): void {
   for (const [key, proposals] of lists) {
@@ -67,7 +74,6 @@ export function dropDone<Key>(lists: Map<Key, Proposal[]>): void {
 export function markRetry(proposal: Proposal): void {
   proposal.retry = true;
   proposal.sent = true;
-  delete proposal.refusal;
 }
 
 /** Gives a proposal its answer, once: to the client, or to the peer that forwarded it. */
@@ -75,7 +81,7 @@ export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
   if (proposal.done) return;
   forget(ctx, proposal);
   const said = withPath(ctx, proposal, given);
-  if (said.kind === 'chosen') ctx.stopped.delete(proposal.log);
+  if (said.kind === 'chosen' && ctx.stopped.size > 0) ctx.stopped.delete(proposal.log);
   if (proposal.via === undefined) ctx.out.push({ kind: 'answer', token: proposal.token, answer: said });
   else {
     const { peer, id, incarnation } = proposal.via;
@@ -99,9 +105,11 @@ export function refuse(ctx: Context, proposal: Proposal, cause: Cause, leader?: 
  * The outcome of a proposal that was sent, here or earlier, is unknown when it is refused (R15). ALREADY_EXISTS is the
  * exception: it says that the number belongs to another value, which holds for every sending.
  */
-export function judged(proposal: Proposal, refused: Refused): Refused {
-  const wasSent = proposal.sent || proposal.retry;
-  return wasSent && refused.code !== 'ALREADY_EXISTS' ? { ...refused, outcome: 'unknown' } : refused;
+export function judged(proposal: Proposal, given: Answer): Answer {
+  if (!proposal.sent && !proposal.retry) return given;
+  const first: Answer =
+    given.kind === 'refused' && given.code !== 'ALREADY_EXISTS' ? { ...given, outcome: 'unknown' } : given;
+  return given.rest === undefined ? first : { ...first, rest: given.rest.map((each) => judged(proposal, each)) };
 }
 
 /** A FAST proposal that went to a leader, here or elsewhere, is told so with its slot. */

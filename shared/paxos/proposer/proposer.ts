@@ -18,7 +18,7 @@ import type { LogProposer } from './log-proposer.ts';
 import { LogProposers } from './log-proposers.ts';
 import { Moves } from './moves.ts';
 import { Probe } from './probe.ts';
-import { admit, answer, judged, refuse } from './proposals.ts';
+import { admit, answer, entriesIn, judged, refuse } from './proposals.ts';
 import { Routing } from './routing.ts';
 import {
   createContext,
@@ -162,7 +162,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   #begin(proposal: Proposal): void {
     const { protocol } = proposal;
-    if (proposal.isDecree === true) this.#decrees.propose(proposal, protocol === 'fast' ? 'fast' : 'basic');
+    if (proposal.isDecree) this.#decrees.propose(proposal, protocol === 'fast' ? 'fast' : 'basic');
     else if (protocol === 'fast' && proposal.path === undefined) this.#fast.propose(proposal);
     else this.#proposers.enqueue(proposal);
   }
@@ -180,7 +180,6 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const elsewhere = this.#routing.forwarding.proposals();
     for (const proposal of [...ctx.pending.values()].filter((each) => !elsewhere.has(each))) {
       proposal.retry ||= proposal.sent;
-      delete proposal.refusal;
       this.#begin(proposal);
     }
   }
@@ -355,8 +354,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#ctx.quorum;
   }
 
+  /** Entries that wait for their answer. */
   get pending(): number {
-    return this.#ctx.pending.size;
+    return entriesIn(this.#ctx.pending.values());
   }
 
   get isDraining(): boolean {
@@ -406,7 +406,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       ballot: leader.ballot ?? BALLOT_ZERO,
       watermark: leader.watermark,
       next: leader.next,
-      queued: leader.queued,
+      queued: leader.queuedEntries,
       inFlight: leader.inFlight,
       hasTable: leader.hasTable,
       stopped: stopped ?? '',

@@ -167,12 +167,10 @@ export class Routing {
     if (outgoing === undefined) return;
     const { proposal } = outgoing;
     const given = message.answer;
-    if (given.kind === 'refused') {
-      if (given.outcome === 'none') proposal.sent = outgoing.wasSent;
-      else markSent(proposal);
-      if (given.code === 'UNAVAILABLE') return this.#onReturned(outgoing, given.leader);
-    }
-    answer(this.#ctx, proposal, given.kind === 'refused' ? judged(proposal, given) : given);
+    if (given.kind === 'refused' && given.outcome === 'unknown') markSent(proposal);
+    else proposal.sent = outgoing.wasSent;
+    if (given.kind === 'refused' && given.code === 'UNAVAILABLE') return this.#onReturned(outgoing, given.leader);
+    answer(this.#ctx, proposal, judged(proposal, given));
   }
 
   /** The peer did not propose it, and may have named a leader. */

@@ -3,7 +3,6 @@ import { shortened } from '../../base/errors.ts';
 import { assertNever } from '../../base/assert.ts';
 import { copyOf } from '../../base/bytes.ts';
 import type { Outcome } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import type { Answer, Chosen, Finish, Forward, Heartbeat, LedLog, PeerMessage, Refused } from '../../paxos/peers.ts';
 import { LED_PAGE } from '../../paxos/peers.ts';
 import type * as wire from '../gen/synod/v1/peer.ts';
@@ -12,6 +11,7 @@ import { codeNumber, codeOf } from '../status.ts';
 import {
   asBuffer,
   bytesOf,
+  checkBatchLimits,
   hexOf,
   INCARNATION_BYTES,
   logName,
@@ -20,6 +20,7 @@ import {
   notBelow,
   parse,
   readBallot,
+  readBatch,
   readEnum,
   refuse,
   whole,
@@ -77,6 +78,7 @@ function writePeerMessage(m: PeerMessage): wire.PeerMessage {
             id: m.id,
             incarnation: bytesOf(m.incarnation, INCARNATION_BYTES, 'forwarded.incarnation'),
             answer: writeAnswer(m.answer),
+            rest: m.answer.rest?.map((each) => ({ answer: writeAnswer(each) })) ?? [],
           },
         },
       };
@@ -124,7 +126,7 @@ function readPeerMessage(frame: wire.PeerMessage): PeerMessage {
         kind: 'forwarded',
         id: whole(m.value.id, 'forwarded.id'),
         incarnation: hexOf(m.value.incarnation, INCARNATION_BYTES, 'forwarded.incarnation'),
-        answer: readAnswer(m.value.answer),
+        answer: readAnswers(m.value),
       };
     case 'progress':
       return {
@@ -171,13 +173,14 @@ function readLedLog(led: wire.LedLog): LedLog {
 }
 
 function writeForward(m: Forward): wire.Forward {
-  const { id, log, entry, retry, relayed, progress, fast = false } = m;
+  const { id, log, entries, retry, relayed, progress, fast = false } = m;
   const incarnation = bytesOf(m.incarnation, INCARNATION_BYTES, 'forward.incarnation');
   return {
     id,
     incarnation,
     log,
-    entry,
+    entries: entries.bytes,
+    count: entries.count,
     retry,
     relayed,
     progress,
@@ -187,9 +190,9 @@ function writeForward(m: Forward): wire.Forward {
 }
 
 function readForward(m: wire.Forward): Forward {
-  if (m.entry.length === 0) refuse('forward.entry is empty');
-  if (m.entry.length > LIMITS.valueBytesMax)
-    refuse(`forward.entry has ${m.entry.length} bytes: the limit of a value is ${LIMITS.valueBytesMax}`);
+  const entries = readBatch(0, m.count, m.entries, 'forward');
+  checkBatchLimits(entries);
+  if (m.count > 1 && (m.fast || m.progress)) refuse(`forward.count is ${m.count}: FAST and progress are for one entry`);
   const { retry, relayed, timeoutMs, progress, fast } = m;
   const incarnation = hexOf(m.incarnation, INCARNATION_BYTES, 'forward.incarnation');
   return {
@@ -197,7 +200,7 @@ function readForward(m: wire.Forward): Forward {
     id: whole(m.id, 'forward.id'),
     incarnation,
     log: logName(m.log),
-    entry: copyOf(m.entry),
+    entries: entries.kept(),
     retry,
     relayed,
     fast,
@@ -243,6 +246,11 @@ function writeAnswer(answer: Answer): NonNullable<wire.Forwarded['answer']> {
     default:
       return assertNever(answer);
   }
+}
+
+function readAnswers({ answer, rest }: wire.Forwarded): Answer {
+  const first = readAnswer(answer);
+  return rest.length === 0 ? first : { ...first, rest: rest.map((each) => readAnswer(each.answer)) };
 }
 
 function readAnswer(answer: wire.Forwarded['answer']): Answer {

@@ -3,6 +3,7 @@
  * Method: the machine alone, event by event; found by killing proposers over real gRPC, where it came about now and then.
  */
 import { expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { Proposer } from '../../../shared/paxos/proposer/proposer.ts';
@@ -24,7 +25,15 @@ test('a proposer that forwarded to a leader, and then took its log over, still l
     [...events, { kind: 'turn' } as const].flatMap((event) => machine.step(event, { now, random: 0.5 }));
   const propose = (token: number): ProposerEvent => {
     const entry = encodeEntry({ kind: 'open-session', client: String(token).padStart(32, '0') });
-    return { kind: 'propose', token, log: 'a', entry, protocol: 'multi', retry: false, timeoutMs: 60_000 };
+    return {
+      kind: 'propose',
+      token,
+      log: 'a',
+      entries: Batch.of([entry]),
+      protocol: 'multi',
+      retry: false,
+      timeoutMs: 60_000,
+    };
   };
   const prepareOf = (effects: readonly ProposerEffect[]): Prepare => {
     const found = effects.flatMap((e) => (e.kind === 'to-acceptor' && e.message.kind === 'prepare' ? [e.message] : []));

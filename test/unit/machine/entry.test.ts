@@ -2,8 +2,15 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
+import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { decodeEntry, ENTRY_ID_BYTES, encodeEntry, readEntryId } from '../../../shared/machine/entry.ts';
+import {
+  decodeEntry,
+  ENTRY_ID_BYTES,
+  encodeCommands,
+  encodeEntry,
+  readEntryId,
+} from '../../../shared/machine/entry.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 
 fc.configureGlobal({ seed: 20261123 });
@@ -128,4 +135,16 @@ describe('the id of an entry', () => {
     const id = readEntryId(Uint8Array.from(bytes));
     expect([id.client.length, id.sequence]).toEqual([id.kind === 'unknown' ? 0 : 32, 0]);
   });
+});
+
+test('commands that are encoded together are the batch of each by itself', () => {
+  fc.assert(
+    fc.property(client, fc.nat(20_000), fc.array(payload, { maxLength: 200 }), (id, acknowledged, payloads) => {
+      const place = { client: id, session: 7, sequence: acknowledged + 1, acknowledged };
+      const each = payloads.map((bytes, at) =>
+        encodeEntry({ kind: 'command', ...place, sequence: place.sequence + at, payload: bytes }),
+      );
+      expect(encodeCommands(place, payloads).equals(Batch.of(each))).toBe(true);
+    }),
+  );
 });

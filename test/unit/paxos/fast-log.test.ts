@@ -648,7 +648,7 @@ describe('a proposer that is about to open a log', () => {
     id,
     incarnation: owner(2).incarnation,
     log: LOG,
-    entry: bytes(value),
+    entries: Batch.of([bytes(value)]),
     retry: false,
     relayed: false,
     fast: isFast,

@@ -1,4 +1,5 @@
 /** Proposers and acceptors of the shipped kind around a network in memory: in order, without loss, cut where a test says so. */
+import { Batch } from '../../../shared/base/batch.ts';
 import { explain } from '../../../services/proposer/explain.ts';
 import { Acceptor, type AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Owner } from '../../../shared/paxos/ballot.ts';
@@ -87,7 +88,14 @@ export class ProposerRig {
 
   propose(value: string, more: Partial<ProposerEvent & { kind: 'propose' }> = {}): number {
     const token = ++this.#token;
-    const event = { kind: 'propose', token, log: LOG, entry: bytes(value), protocol: 'multi', retry: false } as const;
+    const event = {
+      kind: 'propose',
+      token,
+      log: LOG,
+      entries: Batch.of([bytes(value)]),
+      protocol: 'multi',
+      retry: false,
+    } as const;
     this.step({ ...event, timeoutMs: 5_000, ...more });
     return token;
   }

@@ -23,6 +23,8 @@ const ASIDE = {
   cameAsRetry: false,
   lastSlot: -1,
   earlierSlot: -1,
+  due: undefined,
+  isDecree: false,
   rounds: 0,
 } as const;
 
@@ -183,7 +185,7 @@ test('a late page of an earlier finish does not answer a later one (R10, R2)', (
     leader.enqueue({
       token: 1,
       log: LOG,
-      entry: bytes(name),
+      entries: Batch.of([bytes(name)]),
       retry: false,
       sent: false,
       done: false,
@@ -291,7 +293,7 @@ describe('routing', () => {
       kind: 'propose',
       token: 1,
       log: LOG,
-      entry: bytes('x'),
+      entries: Batch.of([bytes('x')]),
       protocol: 'multi',
       retry: false,
       timeoutMs: 3_000,
@@ -306,7 +308,7 @@ describe('routing', () => {
       kind: 'propose',
       token: 7,
       log: LOG,
-      entry: bytes('y'),
+      entries: Batch.of([bytes('y')]),
       protocol: 'multi',
       retry: false,
       timeoutMs: 300,
@@ -328,7 +330,7 @@ describe('routing', () => {
         kind: 'propose',
         token: 1,
         log,
-        entry: bytes('a'),
+        entries: Batch.of([bytes('a')]),
         protocol: 'multi',
         retry: false,
         timeoutMs: 20_000,
@@ -339,7 +341,7 @@ describe('routing', () => {
         kind: 'propose',
         token: 2,
         log,
-        entry: bytes('b'),
+        entries: Batch.of([bytes('b')]),
         protocol: 'multi',
         retry: false,
         timeoutMs: 20_000,
@@ -354,7 +356,15 @@ describe('routing', () => {
     const answers: ProposerEffect[] = [];
     p.step({ kind: 'tick' }, { now: 0, random: 0.5 });
     p.step(
-      { kind: 'propose', token: 1, log: LOG, entry: bytes('x'), protocol: 'multi', retry: false, timeoutMs: 1_000 },
+      {
+        kind: 'propose',
+        token: 1,
+        log: LOG,
+        entries: Batch.of([bytes('x')]),
+        protocol: 'multi',
+        retry: false,
+        timeoutMs: 1_000,
+      },
       { now: 1, random: 0.5 },
     );
     for (let now = 210; now < 20_000; now += 210)
@@ -390,7 +400,7 @@ test('a leader that one acceptor refused for space still gives up without a quor
   leader.enqueue({
     token: 1,
     log: LOG,
-    entry: bytes('x'),
+    entries: Batch.of([bytes('x')]),
     retry: false,
     sent: false,
     done: false,
@@ -454,7 +464,7 @@ test('a deposed leader does not refuse a session that it has not heard of with o
   leader.enqueue({
     token: 1,
     log: LOG,
-    entry,
+    entries: Batch.of([entry]),
     retry: false,
     sent: false,
     done: false,
@@ -608,7 +618,7 @@ test('an answer for one of many decrees walks over that decree alone', () => {
   const moment = { now: 0, random: 0.5 };
   const prepares: Prepare[] = [];
   for (let token = 1; token <= 500; token++) {
-    const propose = { kind: 'propose', token, log: `d${token}`, entry: bytes('x') } as const;
+    const propose = { kind: 'propose', token, log: `d${token}`, entries: Batch.of([bytes('x')]) } as const;
     for (const e of p.step({ ...propose, protocol: 'basic', retry: false, timeoutMs: 1e6 }, moment))
       if (e.kind === 'to-acceptor' && e.message.kind === 'prepare') prepares.push(e.message);
   }
@@ -630,7 +640,7 @@ test('a campaign that was under way when draining began does not leave a log led
     kind: 'propose',
     token: 1,
     log: LOG,
-    entry: bytes('x'),
+    entries: Batch.of([bytes('x')]),
     protocol: 'multi',
     retry: false,
     timeoutMs: 5_000,
@@ -651,7 +661,7 @@ test('an operator who moves a log hears of it also when leadership is lost meanw
     kind: 'propose',
     token: 1,
     log: LOG,
-    entry: bytes('x'),
+    entries: Batch.of([bytes('x')]),
     protocol: 'multi',
     retry: false,
     timeoutMs: 5_000,
@@ -663,7 +673,7 @@ test('an operator who moves a log hears of it also when leadership is lost meanw
     kind: 'propose',
     token: 2,
     log: LOG,
-    entry: bytes('y'),
+    entries: Batch.of([bytes('y')]),
     protocol: 'multi',
     retry: false,
     timeoutMs: 5_000,
@@ -680,7 +690,15 @@ test('names of logs that the cluster refuses are not kept', () => {
   for (let i = 0; i < 1_000; i++) {
     const log = `no-${i}`;
     p.step(
-      { kind: 'propose', token: i, log, entry: bytes('x'), protocol: 'multi', retry: false, timeoutMs: 100 },
+      {
+        kind: 'propose',
+        token: i,
+        log,
+        entries: Batch.of([bytes('x')]),
+        protocol: 'multi',
+        retry: false,
+        timeoutMs: 100,
+      },
       { now, random: 0.5 },
     );
     const out = p.step({ kind: 'turn' }, { now, random: 0.5 });
@@ -774,7 +792,7 @@ test('two rounds of one start never share a ballot in a log (R2), and another lo
       if (e.kind === 'to-acceptor' && e.message.kind === 'prepare') ballots.push(e.message.ballot);
   };
   const propose = (token: number, log: string, protocol: 'basic' | 'multi', now: number): void => {
-    step({ kind: 'propose', token, log, entry: bytes('x'), protocol, retry: false, timeoutMs: 30 }, now);
+    step({ kind: 'propose', token, log, entries: Batch.of([bytes('x')]), protocol, retry: false, timeoutMs: 30 }, now);
   };
   propose(1, 'a', 'basic', 1_000);
   // Nobody answers: the first round is given up at its deadline, and the next one knows nothing of it.

@@ -1,6 +1,7 @@
 // Goal: Multi-Paxos at a leader, sentence by sentence (R2, R8, R10, R12, R15). Method: one proposer by hand,
 // acceptors' answers by hand; where the course of things matters, real acceptors.
 import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import { sumsOf } from '../../../services/proposer/status.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
@@ -331,7 +332,7 @@ describe('a leader', () => {
       kind: 'propose',
       token: 99,
       log: LOG,
-      entry: bytes('y'),
+      entries: Batch.of([bytes('y')]),
       protocol: 'multi',
       retry: false,
     } as const;
@@ -405,6 +406,22 @@ describe('R12: retries at a leader', () => {
     expect(rig.answerTo(again)).toBeUndefined();
     for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
     expect(rig.answerTo(again)).toEqual(expect.objectContaining({ kind: 'chosen', slot: 0 }));
+  });
+
+  test('of several entries take slots only for the new ones, and are answered when those are chosen', () => {
+    const { rig, ballot } = led();
+    const again = rig.propose('', { entries: Batch.of(['x', 'y', 'z'].map(bytes)), retry: true });
+    const fresh = rig.propose('', { entries: Batch.of(['a', 'b'].map(bytes)) });
+    for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
+    expect(rig.answerTo(again)).toBeUndefined();
+    for (const a of [0, 1]) rig.from(a, accepted(ballot, 1, 4));
+    expect(rig.answerTo(again)).toMatchObject({ slot: 0, rest: [{ slot: 1 }, { slot: 2 }] });
+    expect(rig.answerTo(fresh)).toEqual({ kind: 'chosen', slot: 3, ballot, leader: 1 });
+    expect(rig.take('accept').map(({ first, batch }) => [first, batch.count])).toEqual([
+      [0, 1],
+      [1, 2],
+      [3, 2],
+    ]);
   });
 
   test('of a number that another value has are refused once that value is chosen, and had no effect, however often they were sent', () => {
@@ -890,9 +907,9 @@ describe('what one Accept holds', () => {
       return all;
     };
     expect(sent({ batchValuesMax: 2 }, 'a', 'b', 'c')).toEqual(['1 a b', '3 c']);
-    // A value counts with five bytes of framing.
-    expect(sent({ batchBytesMax: 14 }, 'aa', 'bb', 'cc')).toEqual(['1 aa bb', '3 cc']);
-    expect(sent({ batchBytesMax: 13 }, 'aa', 'bb')).toEqual(['1 aa', '2 bb']);
+    // A value counts with its framing.
+    expect(sent({ batchBytesMax: 8 }, 'aa', 'bb', 'cc')).toEqual(['1 aa bb', '3 cc']);
+    expect(sent({ batchBytesMax: 7 }, 'aa', 'bb')).toEqual(['1 aa', '2 bb']);
     expect(sent({ batchBytesMax: 4 }, 'large', 'b')).toEqual(['1 large', '2 b']);
   });
 });

@@ -134,7 +134,7 @@ test('a leader forgets retries that wait for a slot once their time is up, and h
   for (const a of [0, 1]) phase1.onPromised(a, promised(classic(1)));
   const leadership = new Phase2(ctx, LOG, phase1, 0, new Watched(ctx));
   leadership.onSessions(0, table());
-  const first = admit(ctx, 1, { log: LOG, entry: bytes('x'), retry: true, timeoutMs: 1 }, undefined);
+  const first = admit(ctx, 1, { log: LOG, entries: Batch.of([bytes('x')]), retry: true, timeoutMs: 1 }, undefined);
   const retries = Array.from({ length: 200_000 }, () => ({ ...first }));
   const queue = new Fifo<Proposal>();
   for (const proposal of [first, ...retries]) queue.push(proposal);

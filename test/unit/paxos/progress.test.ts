@@ -3,6 +3,7 @@
  * Method: proposers by hand, against acceptors of the shipped kind.
  */
 import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import type { PeerMessage, Progress } from '../../../shared/paxos/peers.ts';
 import { WATCHED_MAX } from '../../../shared/paxos/proposer/proposals.ts';
 import type { ProposerEffect } from '../../../shared/paxos/proposer/context.ts';
@@ -158,7 +159,7 @@ describe('a forwarded proposal', () => {
       id: 7,
       incarnation: 'ab',
       log: LOG,
-      entry: bytes('x'),
+      entries: Batch.of([bytes('x')]),
       retry: false,
       relayed: false,
       timeoutMs: 5_000,

@@ -1,6 +1,7 @@
 // Goal: how proposers find a log's leader and hand work over, and what a caller may conclude (R12, R14, R15).
 // Method: one proposer by hand with peers that are played; a few runs of two proposers over real acceptors.
 import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import { BALLOT_ZERO, type Ballot } from '../../../shared/paxos/ballot.ts';
 import { firstLeader } from '../../../shared/paxos/hash.ts';
 import type { Answer, Forward, PeerMessage, Refused } from '../../../shared/paxos/peers.ts';
@@ -108,7 +109,9 @@ describe('forwarding', () => {
     const rig = two();
     rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot: classic(4, 2) }], removed: [] });
     rig.propose('x', { log: MINE });
-    expect(firstForward(rig)).toEqual(expect.objectContaining({ log: MINE, entry: bytes('x'), retry: false }));
+    expect(firstForward(rig)).toEqual(
+      expect.objectContaining({ log: MINE, entries: Batch.of([bytes('x')]), retry: false }),
+    );
   });
 
   test('happens once: what came from a peer is refused with the leader’s name, and outcome none', () => {
@@ -119,7 +122,7 @@ describe('forwarding', () => {
       id: 7,
       incarnation: 'c',
       log: MINE,
-      entry: bytes('x'),
+      entries: Batch.of([bytes('x')]),
       retry: false,
       relayed: true,
       timeoutMs: 900,
@@ -601,7 +604,14 @@ describe('shutting down', () => {
   test('gives back what a peer forwarded before, where that peer can go on, and does not campaign for it', () => {
     for (const draining of [true, false]) {
       const rig = two();
-      const forward = { kind: 'forward', id: 7, incarnation: 'c', log: HERS, entry: bytes('x'), retry: false } as const;
+      const forward = {
+        kind: 'forward',
+        id: 7,
+        incarnation: 'c',
+        log: HERS,
+        entries: Batch.of([bytes('x')]),
+        retry: false,
+      } as const;
       // Refused as led by somebody who is not heard of, the log waits here.
       rig.peer(2, { ...forward, relayed: false, timeoutMs: 5_000, progress: false });
       for (const { ballot } of rig.take('prepare'))
@@ -663,7 +673,7 @@ describe('moving a log', () => {
     const forward = (id: number): void => {
       rig.out.length = 0;
       const flags = { retry: false, relayed: false, progress: false, timeoutMs: 900 };
-      rig.peer(2, { kind: 'forward', id, incarnation: 'b', log: MINE, entry: bytes('x'), ...flags });
+      rig.peer(2, { kind: 'forward', id, incarnation: 'b', log: MINE, entries: Batch.of([bytes('x')]), ...flags });
     };
     forward(1);
     rig.propose('y', { log: MINE });
@@ -713,7 +723,7 @@ describe('moving a log', () => {
     letResign(rig, MINE);
     rig.out.length = 0;
     const flags = { retry: false, relayed: false, progress: false, timeoutMs: 900 };
-    rig.peer(3, { kind: 'forward', id: 1, incarnation: 'c', log: MINE, entry: bytes('x'), ...flags });
+    rig.peer(3, { kind: 'forward', id: 1, incarnation: 'c', log: MINE, entries: Batch.of([bytes('x')]), ...flags });
     expect(rig.out[0]).toMatchObject({ kind: 'to-peer', to: 2, message: { kind: 'forward' } });
     expect(rig.take('prepare')).toEqual([]);
   });
@@ -869,7 +879,15 @@ describe('a proposer under load', () => {
     rig.step({ kind: 'slack', roundMs: 4_000, silenceMs: 0 });
     rig.step({ kind: 'slack', roundMs, silenceMs: 0 });
     const entry = bytes('a');
-    rig.step({ kind: 'propose', token: 1, log: HERS, entry, protocol: 'multi', retry: false, timeoutMs: 60_000 });
+    rig.step({
+      kind: 'propose',
+      token: 1,
+      log: HERS,
+      entries: Batch.of([entry]),
+      protocol: 'multi',
+      retry: false,
+      timeoutMs: 60_000,
+    });
     for (let i = 0; i < 20; i++) {
       rig.hear(2);
       rig.tick(100);

@@ -1,8 +1,9 @@
 /** Goal: a proposer remembers what became of proposals, newest first, in bounded memory. Method: the ring by itself. */
 import { describe, expect, test } from '@jest/globals';
 import { status as codes } from '@grpc/grpc-js';
+import { Batch } from '../../../shared/base/batch.ts';
 import { History } from '../../../services/proposer/history.ts';
-import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { encodeCommands, encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
 import type { Proposal } from '../../../shared/paxos/proposer/context.ts';
 import { writeBallot } from '../../../shared/wire/codec/fields.ts';
@@ -24,10 +25,12 @@ function proposal(sequence: number, change: Partial<Proposal> = {}): Proposal {
   return {
     token: sequence,
     log: 'orders',
-    entry,
+    entries: Batch.of([entry]),
     retry: false,
     sent: true,
     done: true,
+    due: undefined,
+    isDecree: false,
     since: 0,
     deadline: 1,
     via: undefined,
@@ -125,8 +128,11 @@ describe('a record', () => {
     const ring = history();
     const entry = encodeEntry({ kind: 'decree', client: CLIENT, payload: new Uint8Array([1]) });
     const other = encodeEntry({ kind: 'decree', client: 'cd'.repeat(16), payload: new Uint8Array([1]) });
-    ring.add(proposal(1, { entry, protocol: 'basic' }), chosen(0, { entry, leader: undefined }));
-    ring.add(proposal(1, { entry, protocol: 'basic' }), chosen(0, { entry: other, leader: undefined }));
+    ring.add(proposal(1, { entries: Batch.of([entry]), protocol: 'basic' }), chosen(0, { entry, leader: undefined }));
+    ring.add(
+      proposal(1, { entries: Batch.of([entry]), protocol: 'basic' }),
+      chosen(0, { entry: other, leader: undefined }),
+    );
     expect(ring.read(ALL).records.map(({ othersValue, leader, kind }) => [othersValue, leader, kind])).toEqual([
       [true, undefined, EntryKind.ENTRY_KIND_DECREE],
       [false, undefined, EntryKind.ENTRY_KIND_DECREE],
@@ -136,8 +142,8 @@ describe('a record', () => {
   test('of a decree is a refusal if slot 0 holds an entry of a sequence', () => {
     const ring = history();
     const entry = encodeEntry({ kind: 'decree', client: CLIENT, payload: new Uint8Array([1]) });
-    const decree = proposal(1, { entry, protocol: 'basic', isDecree: true });
-    for (const found of [entry, proposal(1).entry]) ring.add(decree, chosen(0, { entry: found }));
+    const decree = proposal(1, { entries: Batch.of([entry]), protocol: 'basic', isDecree: true });
+    for (const found of [entry, proposal(1).entries.first]) ring.add(decree, chosen(0, { entry: found }));
     expect(ring.read(ALL).records).toMatchObject([
       {
         end: ProposalEnd.PROPOSAL_END_REFUSED,
@@ -184,9 +190,9 @@ describe('a question', () => {
   ring.add(proposal(2, { log: 'other' }), chosen(5));
   ring.add(proposal(3, { lastSlot: 6 }), chosen(7));
   const session = encodeEntry({ kind: 'open-session', client: 'cd'.repeat(16) });
-  ring.add(proposal(0, { entry: session }), chosen(8));
+  ring.add(proposal(0, { entries: Batch.of([session]) }), chosen(8));
   // Not in the order of our encoder: its id is unknown, the rest is not.
-  ring.add(proposal(0, { entry: Uint8Array.of(0x32, 1, 0) }), refused({ code: 'INVALID_ARGUMENT' }));
+  ring.add(proposal(0, { entries: Batch.of([Uint8Array.of(0x32, 1, 0)]) }), refused({ code: 'INVALID_ARGUMENT' }));
   const found = (change: Partial<typeof ALL> | Record<string, unknown>): number[] =>
     ring.read({ ...ALL, ...change }).records.map(({ number }) => number);
 
@@ -232,4 +238,21 @@ test('a wall clock that was wrong for a while leaves no wrong time behind', () =
   const all = { log: undefined, client: '', session: undefined, sequence: undefined, slot: undefined };
   const { records } = kept.read({ ...all, sessions: true, before: Infinity, limit: 9 });
   expect(records.map(({ atMs }) => atMs)).toEqual([1_000_500, 1_000_000]);
+});
+
+test('each entry of a proposal has its own record, also where the ring has dropped the first ones', () => {
+  const ring = history(4);
+  const place = { client: CLIENT, session: 3, acknowledged: 0 };
+  const three = (sequence: number): Proposal =>
+    proposal(0, { entries: encodeCommands({ ...place, sequence }, new Array<Uint8Array>(3).fill(Uint8Array.of(1))) });
+  ring.add(three(1), chosen(10));
+  ring.add(three(4), { ...chosen(2), rest: [refused(), chosen(13)] });
+  const read = (slot?: number) => ring.read({ ...ALL, slot }).records.map((each) => [each.sequence, each.slot]);
+  expect(read()).toEqual([
+    [6, 13],
+    [5, undefined],
+    [4, 2],
+    [3, 12],
+  ]);
+  expect([read(12), ring.countOf('multi', 'chosen')]).toEqual([[[3, 12]], 5]);
 });

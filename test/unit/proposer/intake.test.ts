@@ -3,13 +3,14 @@
  * the test plays the machine.
  */
 import { expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import type { Demand } from '../../../services/proposer/intake.ts';
 import { LOG_COST, WINDOW_BYTES } from '../../../services/proposer/window.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
-const LARGE = new Uint8Array(1024 * 1024);
+const LARGE = Batch.of([new Uint8Array(1024 * 1024)]);
 const STORE = 'synod.machine.store.1';
 
 function rig(proposalsMax = 10_000) {
@@ -22,7 +23,7 @@ function rig(proposalsMax = 10_000) {
     proposalsMax,
   });
   const submit = (log: string, count = 1, more: Partial<Demand> = {}): void => {
-    const demand = { log, entry: LARGE, protocol: 'multi', retry: false, timeoutMs: 8_000, ...more } as const;
+    const demand = { log, entries: LARGE, protocol: 'multi', retry: false, timeoutMs: 8_000, ...more } as const;
     for (let i = 0; i < count; i++) intake.submit(demand, () => undefined);
   };
   const take = () => posted.splice(0).filter((event) => event.kind === 'propose');
@@ -42,7 +43,7 @@ test('one log gets half of the window, and its clients are served round robin, e
 
 test('each busy log costs a part of the window, and the small values of a log that waited start together', () => {
   const { submit, take, choose } = rig();
-  const small = { entry: Uint8Array.of(1) };
+  const small = { entries: Batch.of([Uint8Array.of(1)]) };
   for (let i = 0; i < WINDOW_BYTES / LOG_COST; i++) submit(`log-${i}`, 1, small);
   for (const log of ['next', 'last']) submit(log, 50, small);
   expect(take()).toHaveLength(WINDOW_BYTES / LOG_COST);
@@ -88,7 +89,7 @@ test('what waits is refused when its client leaves or its time is nearly over, a
 
 test('proposals above the limit are refused with outcome none, and stores get a quarter more', () => {
   const { submit, take } = rig(8);
-  submit('a', 9, { entry: Uint8Array.of(1) });
+  submit('a', 9, { entries: Batch.of([Uint8Array.of(1)]) });
   submit(STORE, 2);
   const refusal = expect.objectContaining({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
   expect(
@@ -115,4 +116,13 @@ test('at a shutdown, nothing stays in the window', () => {
   submit('a', 9);
   intake.flush();
   expect([take().length, intake.waiting]).toEqual([9, 0]);
+});
+
+test('payloads go together as far as one Accept and the limit of proposals allow, and count one by one', () => {
+  const { intake, submit } = rig(1_200);
+  const of = (count: number, bytes: number) => new Array<Uint8Array>(count).fill(new Uint8Array(bytes));
+  const together = (payloads: Uint8Array[]): number => intake.together('a', payloads, 1);
+  expect([of(1_024, 1), of(5, 1), of(5, 400_000), of(5, 1_500_000)].map(together)).toEqual([1_000, 4, 2, 1]);
+  submit('a', 1, { entries: Batch.of(of(1_000, 1)) });
+  expect(together(of(1_024, 1))).toBe(200);
 });

@@ -1,6 +1,7 @@
 /** A proposer keeps no values that nobody waits for. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -42,7 +43,8 @@ describe('what is answered is not kept (R14)', () => {
     rig.out.length = 0;
     const entry = new Uint8Array(MIB);
     // The last log has only a proposal that waits, so it is kept in any case.
-    for (const log of logs) rig.propose('', { log, entry, timeoutMs: log === logs.at(-1) ? 60_000 : timeoutMs });
+    for (const log of logs)
+      rig.propose('', { log, entries: Batch.of([entry]), timeoutMs: log === logs.at(-1) ? 60_000 : timeoutMs });
     const accepts = rig.take('accept').filter(({ first }) => first === 1);
     for (let i = 0; i < 3; i++) {
       for (const { log, ballot } of accepts)
@@ -56,8 +58,13 @@ describe('what is answered is not kept (R14)', () => {
     'a %s decree goes on without the large value that has expired',
     async (protocol) => {
       const rig = new ProposerRig();
-      const value = new WeakRef(new Uint8Array(MIB));
-      rig.propose('', { entry: value.deref()!, protocol, decree: true, timeoutMs: 100 });
+      const value = new WeakRef(Batch.of([new Uint8Array(MIB)]).bytes.buffer);
+      rig.propose('', {
+        entries: Batch.from(new Uint8Array(value.deref()!), 1),
+        protocol,
+        decree: true,
+        timeoutMs: 100,
+      });
       const token = rig.propose('small', { protocol, decree: true });
       expect(await isKept(value)).toBe(true);
       rig.tick(200);
@@ -75,7 +82,8 @@ describe('what is answered is not kept (R14)', () => {
   test('a decree that starts over does not do so again for each further value that expires', () => {
     const rig = new ProposerRig();
     const entry = new Uint8Array(MIB);
-    for (const timeoutMs of [10, 20, 30, 40, 5_000]) rig.propose('', { entry, protocol: 'basic', timeoutMs });
+    for (const timeoutMs of [10, 20, 30, 40, 5_000])
+      rig.propose('', { entries: Batch.of([entry]), protocol: 'basic', timeoutMs });
     for (let i = 0; i < 5; i++) rig.tick(10);
     expect(new Set(rig.take('prepare').map(({ ballot }) => ballot.round)).size).toBe(2);
   });
@@ -85,9 +93,9 @@ describe('what is answered is not kept (R14)', () => {
     rig.propose('first');
     converse(rig, owner(1), new Acceptors());
     rig.tick(100);
-    const value = new WeakRef(new TextEncoder().encode('first'));
+    const value = new WeakRef(Batch.of([new TextEncoder().encode('first')]));
     const demand = { token: 9, log: LOG, protocol: 'multi', retry: true, timeoutMs: 5_000, progress: true } as const;
-    rig.machine.step({ kind: 'propose', ...demand, entry: value.deref()! }, rig);
+    rig.machine.step({ kind: 'propose', ...demand, entries: value.deref()! }, rig);
     rig.step({ kind: 'tick' });
     expect(rig.answerTo(9)).toMatchObject({ kind: 'chosen' });
     rig.out.length = 0;

@@ -5,6 +5,7 @@
  * order.
  */
 import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import { Delays } from '../../../services/proposer/delays.ts';
 import { ProposerNode } from '../../../services/proposer/node.ts';
 import { WINDOW_BYTES } from '../../../services/proposer/window.ts';
@@ -53,10 +54,12 @@ class Cluster {
   }
 
   propose(at: number, log: string, entry: Uint8Array, timeoutMs = 600_000, then?: () => void): void {
-    this.nodes.get(at)!.intake.submit({ log, entry, protocol: 'multi', retry: false, timeoutMs }, (answer) => {
-      this.answers.push(answer);
-      then?.();
-    });
+    this.nodes
+      .get(at)!
+      .intake.submit({ log, entries: Batch.of([entry]), protocol: 'multi', retry: false, timeoutMs }, (answer) => {
+        this.answers.push(answer);
+        then?.();
+      });
   }
 
   /** A client that writes one value after the other. */
@@ -161,7 +164,7 @@ class Cluster {
         },
         toPeer: (to, message) => {
           // Heartbeats have a connection of their own.
-          const [stream, bytes] = message.kind === 'forward' ? ['values', message.entry.length] : ['', 0];
+          const [stream, bytes] = message.kind === 'forward' ? ['values', message.entries.first.length] : ['', 0];
           this.#send(`p${id}${stream}`, `p${to}`, bytes, 0, () =>
             this.nodes.get(to)!.post({ kind: 'peer', from: id, message }),
           );

@@ -6,6 +6,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { RESERVED_CLIENT_PREFIX } from '../../../shared/base/limits.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
+import type { Origin } from '../../../services/proposer/intake.ts';
 import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
 import type { OwnAnswer } from '../../../services/proposer/own-sessions.ts';
 import { decodeEntry } from '../../../shared/machine/entry.ts';
@@ -30,8 +31,9 @@ beforeEach(() => {
   answers = [];
   intake = new Intake({
     post: (event) => {
-      if (event.kind === 'propose')
-        sent.push({ token: event.token, entry: decodeEntry(event.entry), timeoutMs: event.timeoutMs });
+      if (event.kind !== 'propose') return;
+      for (const bytes of event.entries.values())
+        sent.push({ token: event.token, entry: decodeEntry(bytes), timeoutMs: event.timeoutMs });
     },
     stoppedBecause: () => undefined,
     clock: { now: () => now },
@@ -41,14 +43,15 @@ beforeEach(() => {
   sessions = new OwnSessions({
     intake,
     clock: { now: () => now, after: () => () => undefined },
+    soon: (callback) => callback(),
     newId: () => String(++ids).padStart(32, '0'),
     openMs: 5_000,
   });
 });
 
 const PAYLOAD = Buffer.from('x');
-const propose = (timeoutMs = 5_000): void => {
-  void sessions.propose('a', PAYLOAD, timeoutMs).then((answer) => answers.push(answer));
+const propose = (timeoutMs = 5_000, origin?: Origin): void => {
+  void sessions.propose('a', PAYLOAD, timeoutMs, undefined, 'multi', origin).then((answer) => answers.push(answer));
 };
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const take = (): Sent[] => sent.splice(0);
@@ -93,8 +96,48 @@ describe('the sessions of a proposer', () => {
     expect(commands(take())).toEqual([expect.objectContaining({ sequence: 3, acknowledged: 2 })]);
   });
 
+  test('values of one caller go on together if their deadlines are close, and each gets its own slot', async () => {
+    for (const [source, ms] of [
+      ['ann', 5_000],
+      ['bob', 5_000],
+      ['ann', 5_010],
+      ['ann', 9_000],
+    ] as const)
+      propose(ms, { source, isCancelled: false });
+    open(0);
+    expect(take().map(({ token, timeoutMs }) => [token, timeoutMs])).toEqual([
+      [2, 5_000],
+      [2, 5_000],
+      [3, 5_000],
+      [4, 9_000],
+    ]);
+    intake.settle(2, chosen(10));
+    await settled();
+    expect(answers).toMatchObject([
+      { sequence: 1, answer: { slot: 10 } },
+      { sequence: 2, answer: { slot: 11 } },
+    ]);
+  });
+
+  test('of values that went on together, only those without effect go on in the next session (R12)', async () => {
+    for (let i = 0; i < 3; i++) propose();
+    open(0);
+    take();
+    intake.settle(2, {
+      ...chosen(5),
+      rest: [refused('FAILED_PRECONDITION', 'none'), refused('FAILED_PRECONDITION', 'unknown')],
+    });
+    open(9);
+    await settled();
+    expect(commands(take())).toMatchObject([{ session: 9, sequence: 1 }]);
+    expect(answers).toMatchObject([
+      { sequence: 1, answer: { slot: 5 } },
+      { sequence: 3, answer: { outcome: 'unknown' } },
+    ]);
+  });
+
   test('at most 1,024 numbers are in use above the oldest that has no answer', () => {
-    for (let i = 0; i < 1_500; i++) propose();
+    for (let i = 0; i < 1_500; i++) propose(5_000, { source: String(i), isCancelled: false });
     open(0);
     const first = take();
     expect(first).toHaveLength(1_024);

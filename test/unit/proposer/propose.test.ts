@@ -32,8 +32,8 @@ function rig(): { readonly intake: Intake; readonly callers: unknown[] } {
   const intake = new Intake({
     clock: new ManualClock(),
     post: (event) => {
-      const entry = event.kind === 'propose' ? decodeEntry(event.entry) : undefined;
-      callers.push(entry?.kind === 'command' ? Buffer.from(entry.payload).toString() : 'opening');
+      for (const entry of event.kind === 'propose' ? event.entries.values().map(decodeEntry) : [])
+        callers.push(entry.kind === 'command' ? Buffer.from(entry.payload).toString() : 'opening');
     },
     stoppedBecause: () => undefined,
     proposalsMax: LIMITS.inFlightMax,
@@ -44,7 +44,7 @@ function rig(): { readonly intake: Intake; readonly callers: unknown[] } {
 test('callers are served round robin with the numbers of that session, and the time of each runs out by itself', async () => {
   const { intake, callers } = rig();
   const clock = new ManualClock();
-  const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1 });
+  const sessions = new OwnSessions({ intake, clock, soon: (now) => now(), newId: () => CLIENT, openMs: 1 });
   const propose = (caller: string, ms: number): Promise<unknown> =>
     sessions.propose('a', Buffer.from(caller), ms, undefined, 'fast', from(caller));
   for (let i = 0; i < LIMITS.sessionWindow + 100; i++) void propose('greedy', 1_000);
@@ -64,7 +64,7 @@ test.each(['FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const)(
   async (code) => {
     const { intake, callers } = rig();
     const clock = new ManualClock();
-    const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1 });
+    const sessions = new OwnSessions({ intake, clock, soon: (now) => now(), newId: () => CLIENT, openMs: 1 });
     const propose = (caller: string): Promise<unknown> =>
       sessions.propose('a', Buffer.from(caller), 1_000, undefined, 'fast', from(caller));
     const over: Answer = { ...FULL, code, outcome: 'unknown' };
@@ -122,12 +122,15 @@ function streamRig() {
   const ports = { expected: {}, leaderOf: () => undefined, newId: () => CLIENT, timeoutMs: 1_000 };
   const wire = new MemoryStream<ProposeStreamResponse, ProposeStreamRequest>();
   const stream = new ProposeStream(node as never, ports as never, wire);
-  const payloads = ['one', 'two'].map((text) => Buffer.from(text));
+  const list = (firstSequence: number, ...texts: string[]) => {
+    const payloads = texts.map((text) => Buffer.from(text));
+    return { firstSequence, acknowledged: 0, payloads, retry: false, progress: false };
+  };
   const released = jest.fn();
   void stream
     .onMessage({
       hello: { header: undefined, log: 'a', protocol: 0, client: new Uint8Array(0), session: undefined },
-      proposals: [{ firstSequence: 1, acknowledged: 0, payloads, retry: false, progress: false }],
+      proposals: [list(1, 'one'), list(2, 'two', 'three')],
     })
     ?.then(released);
   const choose = async (token: number): Promise<void> => {
@@ -143,10 +146,17 @@ test('a message of a stream keeps its permit while it waits for the session, and
   stream.onEnd();
   await choose(1);
   await choose(2);
-  expect([callers, released.mock.calls.length, wire.ending]).toEqual([['opening', 'one', 'two'], 0, undefined]);
+  expect([callers, released.mock.calls.length, wire.ending]).toEqual([
+    ['opening', 'one', 'two', 'three'],
+    0,
+    undefined,
+  ]);
   await choose(3);
   expect([released.mock.calls.length, wire.ending]).toEqual([1, 'ended']);
-  expect(wire.received.flatMap(({ chosen }) => chosen.map(({ firstSlot }) => firstSlot))).toEqual([2, 3]);
+  expect(wire.received.flatMap(({ chosen }) => chosen)).toMatchObject([
+    { firstSequence: 1, count: 1, firstSlot: 2 },
+    { firstSequence: 2, count: 2, firstSlot: 3 },
+  ]);
 });
 
 test('what waits for the session of a stream whose client has left is released, and never proposed', async () => {

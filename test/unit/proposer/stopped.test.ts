@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Server, ServerCredentials, status as codes } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
+import { Batch } from '../../../shared/base/batch.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import { LearnerLinks } from '../../../services/proposer/grpc/learners.ts';
@@ -49,7 +50,7 @@ test('proposals for a log that is stopped at all learners are refused, with the 
     clock: new ManualClock(),
     proposalsMax: 9,
   });
-  const demand = { entry, protocol: 'multi', retry: false, timeoutMs: 1_000 } as const;
+  const demand = { entries: Batch.of([entry]), protocol: 'multi', retry: false, timeoutMs: 1_000 } as const;
   const caller = (): void => undefined;
   intake.submit({ ...demand, log: 'bad' }, caller);
   intake.submit({ ...demand, log: 'good' }, caller);

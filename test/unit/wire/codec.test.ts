@@ -168,7 +168,7 @@ const peerMessages: PeerMessage[] = [
     id: 1,
     incarnation,
     log,
-    entry: new Uint8Array([8, 1]),
+    entries: Batch.of([new Uint8Array([8, 1])]),
     retry: true,
     relayed: true,
     timeoutMs: 5000,
@@ -180,6 +180,7 @@ const peerMessages: PeerMessage[] = [
   { kind: 'progress', id: 1, incarnation, progress: { kind: 'accepted', acceptor: 2, ballot, slot: 0 } },
   { kind: 'progress', id: 1, incarnation, progress: { kind: 'untold' } },
   { kind: 'forwarded', id: 1, incarnation, answer: chosen },
+  { kind: 'forwarded', id: 1, incarnation, answer: { ...chosen, rest: [{ ...chosen, slot: 9 }, chosen] } },
   { kind: 'forwarded', id: 1, incarnation, answer: { ...chosen, ballot, entry: new Uint8Array([0]), leader: 1 } },
   {
     kind: 'forwarded',
@@ -541,7 +542,7 @@ describe('refused at the door, with outcome none', () => {
       'held.held is 1, below held.agreed, which is 2',
     ],
     [
-      'an empty entry',
+      'no entries',
       () =>
         peers.decodePeerFrame(
           peers.encodePeerMessages([
@@ -550,7 +551,7 @@ describe('refused at the door, with outcome none', () => {
               id: 1,
               incarnation,
               log,
-              entry: new Uint8Array(0),
+              entries: Batch.of([]),
               retry: false,
               relayed: false,
               timeoutMs: 1,
@@ -558,7 +559,7 @@ describe('refused at the door, with outcome none', () => {
             },
           ]),
         ),
-      'forward.entry is empty',
+      'forward.count is 0: at least one slot is needed',
     ],
     [
       'half a frame',
@@ -626,14 +627,15 @@ test('an entry from a peer does not keep its frame in memory (R14)', () => {
   const entry = new Uint8Array(100);
   const flags = { retry: false, relayed: false, progress: false };
   const frame = peers.encodePeerMessages([
-    { kind: 'forward', id: 1, incarnation, log, entry, timeoutMs: 1, ...flags },
+    { kind: 'forward', id: 1, incarnation, log, entries: Batch.of([entry]), timeoutMs: 1, ...flags },
     { kind: 'forwarded', id: 1, incarnation, answer: { ...chosen, entry } },
   ]);
   const kept = peers.decodePeerFrame(frame).messages.map((m) => {
     const part = m.kind === 'forwarded' ? m.answer : m;
+    if (part.kind === 'forward') return part.entries.bytes.buffer.byteLength;
     return 'entry' in part ? part.entry?.buffer.byteLength : undefined;
   });
-  expect(kept).toEqual([100, 100]);
+  expect(kept).toEqual([102, 100]);
 });
 
 test('a change of the led logs has one page at most (R14)', () => {

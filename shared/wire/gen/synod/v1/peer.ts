@@ -51,8 +51,9 @@ export interface Forward {
   /** Chosen by the sender, and never reused within one incarnation. */
   id: number;
   log: string;
-  /** One encoded Entry message. */
-  entry: Uint8Array;
+  /** An encoded Values message with `count` entries. They fit into one Accept, and get one answer. */
+  entries: Uint8Array;
+  count: number;
   /** The client, a forwarding proposer or a leader has sent this proposal before (R12). */
   retry: boolean;
   /** The remaining time until the caller's deadline. */
@@ -70,6 +71,7 @@ export interface Forward {
   fast: boolean;
 }
 
+/** The entries are chosen in consecutive slots, or all are refused, unless there is a `rest`. */
 export interface Forwarded {
   id: number;
   answer:
@@ -78,6 +80,12 @@ export interface Forwarded {
     | undefined;
   /** As in Forward. */
   incarnation: Uint8Array;
+  /** If the entries fared differently, `answer` is that of the first, and these are those of each of the others. */
+  rest: EntryAnswer[];
+}
+
+export interface EntryAnswer {
+  answer: { $case: "chosen"; value: Chosen } | { $case: "refused"; value: Refused } | undefined;
 }
 
 /** Progress of a forwarded proposal, if its caller asked for it. */
@@ -421,7 +429,8 @@ function createBaseForward(): Forward {
   return {
     id: 0,
     log: "",
-    entry: new Uint8Array(0),
+    entries: new Uint8Array(0),
+    count: 0,
     retry: false,
     timeoutMs: 0,
     incarnation: new Uint8Array(0),
@@ -439,8 +448,11 @@ export const Forward: MessageFns<Forward> = {
     if (message.log !== "") {
       writer.uint32(18).string(message.log);
     }
-    if (message.entry.length !== 0) {
-      writer.uint32(26).bytes(message.entry);
+    if (message.entries.length !== 0) {
+      writer.uint32(90).bytes(message.entries);
+    }
+    if (message.count !== 0) {
+      writer.uint32(96).uint32(message.count);
     }
     if (message.retry !== false) {
       writer.uint32(32).bool(message.retry);
@@ -492,12 +504,20 @@ export const Forward: MessageFns<Forward> = {
             message.log = reader.string();
             continue;
           }
-          case 3: {
-            if (tag !== 26) {
+          case 11: {
+            if (tag !== 90) {
               break;
             }
 
-            message.entry = reader.bytes();
+            message.entries = reader.bytes();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.count = reader.uint32();
             continue;
           }
           case 4: {
@@ -562,7 +582,7 @@ export const Forward: MessageFns<Forward> = {
 };
 
 function createBaseForwarded(): Forwarded {
-  return { id: 0, answer: undefined, incarnation: new Uint8Array(0) };
+  return { id: 0, answer: undefined, incarnation: new Uint8Array(0), rest: [] };
 }
 
 export const Forwarded: MessageFns<Forwarded> = {
@@ -580,6 +600,9 @@ export const Forwarded: MessageFns<Forwarded> = {
     }
     if (message.incarnation.length !== 0) {
       writer.uint32(34).bytes(message.incarnation);
+    }
+    for (const v of message.rest) {
+      EntryAnswer.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -627,6 +650,73 @@ export const Forwarded: MessageFns<Forwarded> = {
             }
 
             message.incarnation = reader.bytes();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.rest.push(EntryAnswer.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEntryAnswer(): EntryAnswer {
+  return { answer: undefined };
+}
+
+export const EntryAnswer: MessageFns<EntryAnswer> = {
+  encode(message: EntryAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    switch (message.answer?.$case) {
+      case "chosen":
+        Chosen.encode(message.answer.value, writer.uint32(10).fork()).join();
+        break;
+      case "refused":
+        Refused.encode(message.answer.value, writer.uint32(18).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EntryAnswer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEntryAnswer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.answer = { $case: "chosen", value: Chosen.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.answer = { $case: "refused", value: Refused.decode(reader, reader.uint32()) };
             continue;
           }
         }
