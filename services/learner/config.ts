@@ -134,7 +134,7 @@ export const learnerSettings = z
     }),
     'compare.interval': duration({
       describe: 'how often learners exchange their progress and compare digests',
-      default: '500ms',
+      default: '1s',
       min: 10,
       max: 60_000,
     }),

@@ -1,6 +1,8 @@
 /** The caller's side of one HTTP/2 connection: its socket, its calls, the frames that belong to no call, and its end. */
 import type { Socket } from 'node:net';
 import { BusyMap } from '../../base/busy-map.ts';
+import { everyBeat } from '../../base/ticker.ts';
+import { backgroundClock } from '../../process/clock.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { FAILED } from '../call-error.ts';
 import { FrameReader, unpadded } from '../server/frame-reader.ts';
@@ -22,13 +24,13 @@ export interface SessionPorts extends Required<ChannelTuning> {
 }
 
 /** Between two looks at a connection. One on which nothing has come since the last look is pinged. Milliseconds. */
-export const LOOK_MS = 500;
+export const LOOK_MS = 1_000;
 /** The greatest number that `grpc-timeout` may have. */
 const TIMEOUT_MAX = 99_999_999;
 
 /** One timer looks at all sessions of the process. */
 const sessions = new Set<Session>();
-let looking: NodeJS.Timeout | undefined;
+let stopLooking: (() => void) | undefined;
 
 export class Session implements Carrier {
   /** `greeting`: the settings of the other side have not come. `retiring`: it ends after its last call. */
@@ -76,7 +78,7 @@ export class Session implements Carrier {
     this.#flush();
     listen(this.#read);
     sessions.add(this);
-    looking ??= setInterval(() => sessions.forEach((each) => each.#look()), LOOK_MS).unref();
+    stopLooking ??= everyBeat(backgroundClock, LOOK_MS, () => sessions.forEach((each) => each.#look()));
   }
 
   get hasRoom(): boolean {
@@ -115,11 +117,11 @@ export class Session implements Carrier {
     this.state = 'ended';
     sessions.delete(this);
     if (sessions.size === 0) {
-      clearInterval(looking);
-      looking = undefined;
+      stopLooking?.();
+      stopLooking = undefined;
     }
     // A socket that is closed with unread bytes resets, and the other side may never read the last ones.
-    linger(this.#socket.end().unref(), LOOK_MS);
+    linger(this.#socket.end().unref(), LOOK_MS / 2);
     this.#ports.onChange(why);
     for (const call of [...this.#calls.values()]) call.fail(status);
   }

@@ -21,9 +21,11 @@ import { serverLimitsOf } from './limits.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
 import { Admission } from './admission.ts';
 import { STATUS } from './response-headers.ts';
+import { everyMs } from '../../base/every.ts';
 import type { Log } from '../../base/log.ts';
 import { Shortage } from '../../base/shortage.ts';
-import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
+import { everyBeat } from '../../base/ticker.ts';
+import { backgroundClock, realClock, TIMER_MS_MAX } from '../../process/clock.ts';
 
 export interface GrpcServerOptions {
   readonly limits?: Partial<ServerLimits>;
@@ -82,7 +84,7 @@ export class GrpcServer {
   readonly refusals = new Map<Refusal, number>();
   /** Connections that have something to send. */
   #dirty: Connection[] = [];
-  readonly #timers: NodeJS.Timeout[] = [];
+  readonly #timers: (() => void)[] = [];
 
   constructor(options: GrpcServerOptions) {
     const {
@@ -187,7 +189,7 @@ export class GrpcServer {
         this.#server.off('error', reject);
         // Such as a lack of descriptors: the next connection may succeed.
         this.#server.on('error', (error) => this.#shortage.begin({ port, error: error.message }));
-        this.#timers.push(setInterval(this.#tick, this.#hub.admission.timing.tickMs).unref());
+        this.#timers.push(everyBeat(backgroundClock, this.#hub.admission.timing.tickMs, this.#tick));
         resolve((this.#server.address() as AddressInfo).port);
       });
     });
@@ -200,7 +202,7 @@ export class GrpcServer {
       for (const connection of this.#connections) if (!hasCallsOfGrpcJs(connection)) connection.retire();
     };
     retire();
-    this.#timers.push(setInterval(retire, RETIRE_MS));
+    this.#timers.push(everyMs(realClock, RETIRE_MS, retire));
     // They have no calls.
     for (const socket of this.#greeting.values()) socket.destroy();
     const late = setTimeout(() => {
@@ -209,7 +211,7 @@ export class GrpcServer {
     }, graceMs);
     await closed;
     clearTimeout(late);
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const stop of this.#timers) stop();
     clearTimeout(this.#sweep?.timer);
   }
 

@@ -16,6 +16,8 @@ import { FRAME } from '../../../shared/rpc/server/frames.ts';
 import { framed } from '../../../shared/rpc/server/output.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import { frame, uint32 } from '../../support/raw-client.ts';
+import { backgroundClock } from '../../../shared/process/clock.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
 
 const METHOD = raw({ path: '/t/Call', requestStream: false, responseStream: false });
@@ -25,7 +27,7 @@ const cleanUps: (() => unknown)[] = [];
 
 afterEach(() => {
   for (const cleanUp of cleanUps.splice(0)) cleanUp();
-  jest.useRealTimers();
+  jest.restoreAllMocks();
 });
 
 async function channelTo(server: Server, options?: ChannelOptions, host = '127.0.0.1'): Promise<Channel> {
@@ -163,16 +165,18 @@ test('a call whose deadline passes before there is a connection has had no effec
 });
 
 test('a connection that answers no ping is given up, by the number of looks', async () => {
-  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'setTimeout', 'clearTimeout', 'performance', 'Date'] });
+  const clock = new ManualClock();
+  jest.spyOn(backgroundClock, 'now').mockImplementation(() => clock.now());
+  jest.spyOn(backgroundClock, 'after').mockImplementation((ms, callback) => clock.after(ms, callback));
   let isCalled = false;
   const server = scripted(() => (isCalled = true));
   const channel = await channelTo(server, { silenceMsMax: 2 * LOOK_MS });
   const call = ask(channel);
   await until(() => isCalled);
   // One look finds the settings, the next one pings.
-  jest.advanceTimersByTime(3 * LOOK_MS);
+  clock.advance(3 * LOOK_MS);
   expect(channel.isUp).toBe(true);
-  jest.advanceTimersByTime(LOOK_MS);
+  clock.advance(LOOK_MS);
   await expect(call).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
 });
 
