@@ -129,7 +129,8 @@ export class Budget {
 
   readonly #giveBack = (bytes: number): void => {
     this.#used -= bytes;
-    this.#grant();
+    if (this.#waiting.length > 0) this.#grant();
+    else this.#shortage.end();
   };
 
   #grant(): void {

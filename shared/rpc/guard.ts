@@ -3,7 +3,6 @@
  * whatever the handler throws, now or later.
  */
 import { InvariantError } from '../base/assert.ts';
-import { BusyMap } from '../base/busy-map.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { realRandom, TIMER_MS_MAX } from '../process/clock.ts';
@@ -68,9 +67,8 @@ export class Guard {
   readonly #options: GuardOptions;
   readonly #headers: Fields;
   /** Unary calls whose handlers are at work, even if their clients have gone. */
-  readonly #calls = new BusyMap<GuardedCall>();
+  readonly #calls: GuardedCall[] = [];
   readonly #streams = new Set<GuardedStream>();
-  #lastCall = 0;
   #isDraining = false;
 
   constructor(options: GuardOptions) {
@@ -79,7 +77,7 @@ export class Guard {
   }
 
   get calls(): number {
-    return this.#calls.size;
+    return this.#calls.length;
   }
 
   get streams(): number {
@@ -109,12 +107,12 @@ export class Guard {
   drain(): void {
     this.#isDraining = true;
     for (const stream of [...this.#streams]) stream.fail(stopping());
-    for (const call of [...this.#calls.values()]) call.stop();
+    for (const call of [...this.#calls]) call.stop();
   }
 
   /** Answers the calls in progress, which have had their time. */
   cutOff(): void {
-    for (const { served, path } of [...this.#calls.values()]) served.fail(this.#statusOf(stopping(), path));
+    for (const { served, path } of [...this.#calls]) served.fail(this.#statusOf(stopping(), path));
   }
 
   #unary(method: AnyMethod, handler: UnaryHandler<unknown, unknown>, bytes: Buffer, served: ServedCall): void {
@@ -125,39 +123,48 @@ export class Guard {
     // Only on request: an answer without headers of its own is cheaper to send.
     if (this.#headers.length > 0 && call.metadata(CLUSTER_HEADER) !== undefined) served.start(this.#headers);
     served.onCancelled = () => call.cancel();
-    const number = ++this.#lastCall;
-    this.#calls.add(number, call);
-
-    const finish = (error?: unknown): void => {
-      this.#calls.delete(number);
-      this.#options.onHandled?.(call, call.caller, error);
-      const status = error === undefined ? undefined : this.#statusOf(error, method.path);
-      const ms = performance.now() - began;
-      method.counts.ended(status?.code ?? 0, ms);
-      this.#options.onAnswered?.(method.path, status?.code ?? 0, ms);
-      if (status !== undefined) served.fail(status);
-    };
-    const answer = (value: unknown): void => {
-      if (value instanceof Pieces) return void sendPieces(value, call, method.counts).then(finish, finish);
-      try {
-        const message = method.responseSerialize(value);
-        method.counts.sentBytes += message.length;
-        served.respond(message);
-      } catch (error) {
-        return finish(error);
-      }
-      finish();
-    };
+    call.began = began;
+    call.place = this.#calls.push(call) - 1;
     let result: unknown;
     try {
       if (served.deadline <= began)
         throw new SynodError('DEADLINE_EXCEEDED', 'the deadline was over before the call began');
       result = handler(decoded(method, bytes, served), call);
     } catch (error) {
-      return finish(error);
+      return this.#finish(method, call, error);
     }
-    if (result instanceof Promise) result.then(answer, finish);
-    else answer(result);
+    if (!(result instanceof Promise)) return this.#answer(method, call, result);
+    result.then(
+      (value) => this.#answer(method, call, value),
+      (error: unknown) => this.#finish(method, call, error),
+    );
+  }
+
+  #answer(method: AnyMethod, call: GuardedCall, value: unknown): void {
+    if (value instanceof Pieces) {
+      const finish = this.#finish.bind(this, method, call);
+      return void sendPieces(value, call, method.counts).then(finish, finish);
+    }
+    try {
+      const message = method.responseSerialize(value);
+      method.counts.sentBytes += message.length;
+      call.served.respond(message);
+    } catch (error) {
+      return this.#finish(method, call, error);
+    }
+    this.#finish(method, call, undefined);
+  }
+
+  #finish(method: AnyMethod, call: GuardedCall, error: unknown): void {
+    // The last call takes its place.
+    const last = this.#calls.pop() as GuardedCall;
+    if (last !== call) this.#calls[(last.place = call.place)] = last;
+    this.#options.onHandled?.(call, call.caller, error);
+    const status = error === undefined ? undefined : this.#statusOf(error, method.path);
+    const ms = performance.now() - call.began;
+    method.counts.ended(status?.code ?? 0, ms);
+    this.#options.onAnswered?.(method.path, status?.code ?? 0, ms);
+    if (status !== undefined) call.served.fail(status);
   }
 
   #serverStream(
@@ -241,6 +248,9 @@ class GuardedCall implements Call, CallHead {
   readonly path: string;
   caller: Caller | undefined;
   isCancelled = false;
+  /** Of a unary call: when its handler was called, and where it stands among those at work. */
+  began = 0;
+  place = 0;
   #onCancelled: Set<() => void> | undefined;
   #isStopping = false;
   #onStopping: (() => void) | undefined;

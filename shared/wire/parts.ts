@@ -11,29 +11,38 @@ export const PARTS_MAX = {
   bulk: 1_000_000,
 } as const;
 
+/** Of the message that is being decoded. They stand here, so that a message costs no closures. */
+let partsLeft = 0;
+let partsLimit = 0;
+let characters = 0;
+const plain = new BinaryReader(new Uint8Array(0));
+
+function countPart(this: BinaryReader): number {
+  if (--partsLeft < 0) throw new Error(`it has too many fields; the limit is about ${partsLimit / 2}`);
+  return plain.uint32.call(this);
+}
+
+class CountingReader extends BinaryReader {
+  override uint32 = countPart;
+
+  override string(strict?: boolean): string {
+    const text = super.string(strict);
+    characters += text.length;
+    return text;
+  }
+}
+
 /** Decodes with generated code, and counts the parts and the characters of texts. Throws as soon as there are more than `partsMax`. */
 export function decodeCounting<T>(
   decode: (bytes: Buffer) => T,
   bytes: Uint8Array,
   partsMax: number,
 ): { message: T; parts: number; characters: number } {
-  const reader = new BinaryReader(bytes);
-  const read = reader.uint32.bind(reader);
-  let parts = 0;
-  reader.uint32 = () => {
-    if (++parts > partsMax) throw new Error(`it has too many fields; the limit is about ${partsMax / 2}`);
-    return read();
-  };
-  const readText = reader.string.bind(reader);
-  let characters = 0;
-  reader.string = (strict) => {
-    const text = readText(strict);
-    characters += text.length;
-    return text;
-  };
+  partsLeft = partsLimit = partsMax;
+  characters = 0;
   // Generated code takes a reader in the place of bytes.
-  const message = decode(reader as unknown as Buffer);
-  return { message, parts, characters };
+  const message = decode(new CountingReader(bytes) as unknown as Buffer);
+  return { message, parts: partsMax - partsLeft, characters };
 }
 
 /** Decodes under the same limit. A part takes at least one byte, so a message of up to `partsMax` bytes is not counted. */

@@ -5,7 +5,7 @@ import { everyBeat } from '../../base/ticker.ts';
 import { backgroundClock } from '../../process/clock.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { FAILED } from '../call-error.ts';
-import { FrameReader, unpadded } from '../server/frame-reader.ts';
+import { contentEnd, contentStart, FrameReader } from '../server/frame-reader.ts';
 import { CODE, ConnectionError, FLAG, FRAME, PREFACE, requireLength, SETTING, STREAM_MAX } from '../server/frames.ts';
 import { HeaderDecoder } from '../server/hpack.ts';
 import { SERVER_LIMITS } from '../server/limits.ts';
@@ -228,8 +228,7 @@ export class Session implements Carrier {
     call.owedBytes += to - from;
     if (call.owedBytes > this.#ports.receiveWindowBytes)
       throw new ConnectionError(CODE.flowControl, 'more data came than the window allows');
-    if ((flags & FLAG.padded) === 0) call.onData(bytes, from, to);
-    else call.onData(bytes, ...unpadded(flags, bytes, from, to));
+    call.onData(bytes, contentStart(flags, from), contentEnd(flags, bytes, from, to));
     if ((flags & FLAG.endStream) !== 0) call.onEnd(FAILED.unreadable);
   }
 

@@ -36,6 +36,7 @@ export interface Hub extends RequestHub {
 const WARNING = 1;
 /** Time for the peer to read why the connection ends. */
 const LINGER_MS = 500;
+const NO_FIELDS: Fields = [];
 
 export class Connection implements Carrier {
   readonly peer: string;
@@ -73,9 +74,7 @@ export class Connection implements Carrier {
     this.#pulse = new Pulse(socket, limits, now);
     this.#frames = new FrameReader({
       onFrame: this.#onFrame.bind(this),
-      onHeaders: (...block) => {
-        this.#requests.onHeaders(...block);
-      },
+      onHeaders: (flags, stream, bytes, from, to) => this.#requests.onHeaders(flags, stream, bytes, from, to),
     });
     this.#output = new Output(socket, isPlain, {
       limits,
@@ -237,7 +236,7 @@ export class Connection implements Carrier {
     this.#hub.later(this);
   }
 
-  start(call: Call, fields: Fields = []): void {
+  start(call: Call, fields: Fields = NO_FIELDS): void {
     if (call.hasStarted) return;
     call.hasStarted = true;
     this.#output.headers(

@@ -80,7 +80,8 @@ export class FrameReader {
     if (this.#block !== undefined || type === FRAME.continuation) this.#continue(type, flags, stream, bytes, from, to);
     else if (type !== FRAME.headers) this.#listener.onFrame(type, flags, stream, bytes, from, to);
     else {
-      const [start, end] = unpadded(flags, bytes, from, to);
+      const start = contentStart(flags, from);
+      const end = contentEnd(flags, bytes, from, to);
       const first = (flags & FLAG.priority) === 0 ? start : start + 5;
       if (first > end) throw new ConnectionError(CODE.protocol, 'a header frame is too short');
       if ((flags & FLAG.endHeaders) !== 0) this.#listener.onHeaders(flags, stream, bytes, first, end);
@@ -107,10 +108,15 @@ export class FrameReader {
   }
 }
 
-/** Where the content of a payload begins and ends. */
-export function unpadded(flags: number, bytes: Buffer, from: number, to: number): readonly [from: number, to: number] {
-  if ((flags & FLAG.padded) === 0) return [from, to];
+/** Where the content of a payload begins. */
+export function contentStart(flags: number, from: number): number {
+  return (flags & FLAG.padded) === 0 ? from : from + 1;
+}
+
+/** Where it ends. */
+export function contentEnd(flags: number, bytes: Buffer, from: number, to: number): number {
+  if ((flags & FLAG.padded) === 0) return to;
   const end = to - (bytes[from] ?? 0);
   if (from + 1 > end) throw new ConnectionError(CODE.protocol, 'a frame has more padding than payload');
-  return [from + 1, end];
+  return end;
 }

@@ -35,6 +35,8 @@ const KINDS: ReadonlyMap<string, Kind> = new Map<string, Kind>([
 const NAME = /^[!#$%&'*+.^_`|~0-9a-z-]+$/;
 
 const LINE_END = /[\0\r\n]/;
+const COLON = 0x3a;
+const ZERO = 0x30;
 
 export function kindOf(name: string): Kind {
   return KINDS.get(name) ?? (NAME.test(name) ? KIND.metadata : KIND.forbidden);
@@ -50,6 +52,8 @@ export class Field {
   readonly kind: Kind;
   /** What the name alone means: another field may take it from the table, with another value. */
   readonly nameKind: Kind;
+  /** Its name begins with a colon. */
+  readonly isPseudo: boolean;
   readonly bytes: number;
   /** A binary field may have several values, with commas between them. Each becomes a buffer, so each counts as a field. */
   readonly values: number;
@@ -60,19 +64,30 @@ export class Field {
     this.name = name;
     this.value = value;
     this.nameKind = kind;
-    this.kind = LINE_END.test(value) || (name === 'te' && value !== 'trailers') ? KIND.forbidden : kind;
+    this.isPseudo = name.charCodeAt(0) === COLON;
     this.bytes = name.length + value.length + FIELD_BYTES;
-    this.values = name.endsWith('-bin') ? value.split(',').length : 1;
     this.timeoutMs = kind === KIND.timeout ? timeoutOf(value) : NaN;
+    // Each call has another timeout, and one that is a time needs no further look.
+    const isTime = this.timeoutMs >= 0;
+    this.kind = !isTime && (LINE_END.test(value) || (name === 'te' && value !== 'trailers')) ? KIND.forbidden : kind;
+    this.values = !isTime && name.endsWith('-bin') ? value.split(',').length : 1;
   }
 }
 
-const UNITS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
+const UNITS = 'HMSmun';
+const UNIT_MS = [3_600_000, 60_000, 1_000, 1, 1e-3, 1e-6];
+const DIGITS_MAX = 8;
 
 function timeoutOf(value: string): number {
-  const unit = UNITS[value.slice(-1)];
-  const digits = value.slice(0, -1);
-  return unit !== undefined && /^\d{1,8}$/.test(digits) ? Number(digits) * unit : NaN;
+  const digits = value.length - 1;
+  if (digits < 1 || digits > DIGITS_MAX) return NaN;
+  let number = 0;
+  for (let at = 0; at < digits; at++) {
+    const digit = value.charCodeAt(at) - ZERO;
+    if (digit < 0 || digit > 9) return NaN;
+    number = 10 * number + digit;
+  }
+  return number * (UNIT_MS[UNITS.indexOf(value.charAt(digits))] ?? NaN);
 }
 
 export interface HeaderLimits {
@@ -128,8 +143,7 @@ export class RequestHeaders {
       this.fault ??= this.#fields > this.#limits.fieldsMax ? 'headers.max' : 'headers.size.max';
       return;
     }
-    const { kind, value } = field;
-    const isPseudo = field.name.startsWith(':');
+    const { kind, value, isPseudo } = field;
     if (isPseudo && this.#isRegular) this.fault = 'malformed';
     if (!isPseudo) this.#isRegular = true;
     switch (kind) {

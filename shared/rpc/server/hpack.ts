@@ -42,7 +42,9 @@ export class HeaderDecoder {
    * ConnectionError, after which the connection must end.
    */
   decode(block: Buffer, from: number, to: number): RequestHeaders {
-    [this.#block, this.#at, this.#end] = [block, from, to];
+    this.#block = block;
+    this.#at = from;
+    this.#end = to;
     const headers = new RequestHeaders(this.#limits);
     while (this.#at < to) {
       const first = block[this.#at] as number;

@@ -53,18 +53,16 @@ export class Output {
   /** A frame with a few bytes of payload. */
   frame(type: number, flags: number, stream: number, payload: readonly number[] | Buffer): void {
     const buffer = this.#begin(payload.length, type, flags, stream);
-    buffer.set(payload, this.#at);
-    this.#at += payload.length;
+    for (let i = 0; i < payload.length; i++) buffer[this.#at++] = payload[i] as number;
   }
 
   /** A header block, in as many frames as it needs. */
-  headers(flags: number, stream: number, block: readonly number[] | Buffer): void {
+  headers(flags: number, stream: number, block: Buffer): void {
     if (block.length <= PAYLOAD_BYTES_MAX) return this.frame(FRAME.headers, flags | FLAG.endHeaders, stream, block);
-    const bytes = Buffer.from(block);
-    this.frame(FRAME.headers, flags, stream, bytes.subarray(0, PAYLOAD_BYTES_MAX));
-    for (let at = PAYLOAD_BYTES_MAX; at < bytes.length; at += PAYLOAD_BYTES_MAX) {
-      const part = bytes.subarray(at, at + PAYLOAD_BYTES_MAX);
-      this.frame(FRAME.continuation, at + part.length === bytes.length ? FLAG.endHeaders : 0, stream, part);
+    this.frame(FRAME.headers, flags, stream, block.subarray(0, PAYLOAD_BYTES_MAX));
+    for (let at = PAYLOAD_BYTES_MAX; at < block.length; at += PAYLOAD_BYTES_MAX) {
+      const part = block.subarray(at, at + PAYLOAD_BYTES_MAX);
+      this.frame(FRAME.continuation, at + part.length === block.length ? FLAG.endHeaders : 0, stream, part);
     }
   }
 

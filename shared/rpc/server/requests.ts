@@ -4,7 +4,7 @@ import type { Permit } from '../../base/budget.ts';
 import type { Admission } from './admission.ts';
 import { Call } from './call.ts';
 import type { CallListener, Carrier, Route } from './call.ts';
-import { unpadded } from './frame-reader.ts';
+import { contentEnd, contentStart } from './frame-reader.ts';
 import { CODE, ConnectionError, FLAG, FRAME, WINDOW_BYTES } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
 import { GZIP_BYTES, inflate, inflatedBytesMax } from './gzip.ts';
@@ -85,6 +85,7 @@ export class Requests {
   #owedBytes = 0;
   /** Calls that ended here before their callers had sent everything: their frames may still come. */
   readonly #early: RecentStreams;
+  readonly #httpRoute: Route = { kind: 'stream', open: (call) => this.#hub.openHttp(call as Call) };
 
   constructor(ports: RequestPorts) {
     this.#ports = ports;
@@ -125,11 +126,10 @@ export class Requests {
 
   #open(stream: number, headers: RequestHeaders, hasEnded: boolean): void {
     const { routes, limits } = this.#hub;
-    const isHttp = headers.method !== 'POST' || !GRPC.test(headers.contentType);
-    const route: Route | undefined = isHttp
-      ? { kind: 'stream', open: () => this.#hub.openHttp(call) }
-      : routes.get(headers.path);
-    const call: Call = new Call(this.#ports.carrier, {
+    const isHttp =
+      headers.method !== 'POST' || (headers.contentType !== 'application/grpc' && !GRPC.test(headers.contentType));
+    const route = isHttp ? this.#httpRoute : routes.get(headers.path);
+    const call = new Call(this.#ports.carrier, {
       stream,
       headers,
       route: route ?? NO_ROUTE,
@@ -159,7 +159,8 @@ export class Requests {
     this.#owedBytes += length;
     this.#window -= length;
     if (this.#window < 0) throw new ConnectionError(CODE.flowControl, 'more data came than the window allows');
-    const [start, end] = (flags & FLAG.padded) === 0 ? [from, to] : unpadded(flags, bytes, from, to);
+    const start = contentStart(flags, from);
+    const end = contentEnd(flags, bytes, from, to);
     const hasEnded = (flags & FLAG.endStream) !== 0;
     const call = this.calls.get(stream);
     if (call === undefined) {

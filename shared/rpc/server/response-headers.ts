@@ -35,6 +35,10 @@ const MESSAGE_BYTES_MAX = 8_192;
 const CONTENT_TYPE = ['content-type', 'application/grpc'] as const;
 const STATUS_OK = ['grpc-status', '0'] as const;
 
+/** Blocks that name a kept field, by how many were kept after it. */
+const ENDS = [1, 2].map((place) => Buffer.of(0x80 | (STATIC_COUNT + place)));
+const STARTS = ENDS.map((index) => Buffer.concat([Buffer.from(SUCCESS, 'latin1'), index]));
+
 export class ResponseHeaders {
   /** How many fields this side has put into the peer's table; and when it did so with these two, from 1 on. */
   #kept = 0;
@@ -52,15 +56,15 @@ export class ResponseHeaders {
   }
 
   /** The block before the first message. */
-  start(fields: Fields): readonly number[] | Buffer {
+  start(fields: Fields): Buffer {
     if (fields.length > 0) return this.#block(SUCCESS, field(CONTENT_TYPE), ...fields.map((each) => field(each)));
-    if (this.#contentType > 0 && this.#hasTable) return [SUCCESS.charCodeAt(0), this.#index(this.#contentType)];
+    if (this.#contentType > 0 && this.#hasTable) return STARTS[this.#kept - this.#contentType] as Buffer;
     if (this.#hasTable) this.#contentType = ++this.#kept;
     return this.#block(SUCCESS, field(CONTENT_TYPE, this.#hasTable));
   }
 
   /** The block after the last message. `isFirst`: there was no message, and no block before this one. */
-  end(status: CallStatus, isFirst: boolean): readonly number[] | Buffer {
+  end(status: CallStatus, isFirst: boolean): Buffer {
     const { code, message, fields } = status;
     if (code === 0 && fields === undefined && !isFirst) return this.#endOk();
     const parts = [field(['grpc-status', String(code)])];
@@ -74,14 +78,10 @@ export class ResponseHeaders {
     return this.#block(...fields.map((each) => field(each)));
   }
 
-  #endOk(): readonly number[] | Buffer {
-    if (this.#statusOk > 0 && this.#hasTable) return [this.#index(this.#statusOk)];
+  #endOk(): Buffer {
+    if (this.#statusOk > 0 && this.#hasTable) return ENDS[this.#kept - this.#statusOk] as Buffer;
     if (this.#hasTable) this.#statusOk = ++this.#kept;
     return this.#block(field(STATUS_OK, this.#hasTable));
-  }
-
-  #index(kept: number): number {
-    return 0x80 | (STATIC_COUNT + 1 + this.#kept - kept);
   }
 
   /** Each character of the parts is a byte. */
