@@ -136,9 +136,13 @@ export class Channel {
     void dial(this.#dialled, this.#options, dialling.signal).then((dialled) => {
       if (dialling.signal.aborted) return;
       this.#dialling = undefined;
-      if (!('socket' in dialled)) return this.#fail(dialled);
+      if ('code' in dialled) return this.#fail(dialled);
       const onChange = (why?: ReceivedStatus): void => this.#onChange(session, why);
-      const session: Session = new Session(dialled, { ...USUAL_TUNING, ...this.#options, onChange });
+      const session: Session = new Session(dialled, this.#options.secure === undefined, {
+        ...USUAL_TUNING,
+        ...this.#options,
+        onChange,
+      });
       this.#sessions.add((this.#session = session));
     });
   }

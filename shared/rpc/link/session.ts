@@ -13,10 +13,9 @@ import { Output, soon } from '../server/output.ts';
 import { Pulse } from '../server/pulse.ts';
 import { ResponseHeaders } from '../server/response-headers.ts';
 import { Sending } from '../server/sending.ts';
-import { linger } from '../server/socket.ts';
+import { linger, readInto } from '../server/socket.ts';
 import type { ChannelTuning } from '../tuning.ts';
 import type { Call, Carrier } from './call.ts';
-import type { Dialled } from './dial.ts';
 
 export interface SessionPorts extends Required<ChannelTuning> {
   /** It may have room for calls, or take no more. `why`: it has ended before it took any. */
@@ -51,7 +50,7 @@ export class Session implements Carrier {
   /** Whether `#flush` will be called. */
   #isDirty = false;
 
-  constructor({ socket, isPlain, listen }: Dialled, ports: SessionPorts) {
+  constructor(socket: Socket, isPlain: boolean, ports: SessionPorts) {
     this.#socket = socket;
     this.#ports = ports;
     this.#frames = new FrameReader({ onFrame: this.#onFrame, onHeaders: this.#onHeaders }, 'from a server');
@@ -76,7 +75,7 @@ export class Session implements Carrier {
       [SETTING.window, ports.receiveWindowBytes],
     ]);
     this.#flush();
-    listen(this.#read);
+    readInto(socket, this.#read);
     sessions.add(this);
     stopLooking ??= everyBeat(backgroundClock, LOOK_MS, () => sessions.forEach((each) => each.#look()));
   }

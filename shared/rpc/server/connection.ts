@@ -36,6 +36,8 @@ export interface Hub extends RequestHub {
 const WARNING = 1;
 /** Time for the peer to read why the connection ends. */
 const LINGER_MS = 500;
+/** A call may come in 14 bytes, and one read may bring thousands. Other work may go first after so long. */
+const STEP_MS = 1;
 const NO_FIELDS: Fields = [];
 
 export class Connection implements Carrier {
@@ -120,7 +122,8 @@ export class Connection implements Carrier {
       this.#hub.onClosed(this);
     });
     return new Input(socket, {
-      schedule: (step) => this.#schedule(step),
+      // Members come first anyway, and beginning a slice costs more than such a message.
+      schedule: (step, isShort) => (isShort && this.#requests.isMember ? step() : this.#schedule(step)),
       read: this.#read.bind(this),
       // A caller that does not read its answers is not read either.
       isClogged: () => this.#isAlive && socket.writableLength > 0 && this.#output.isFull,
@@ -137,27 +140,25 @@ export class Connection implements Carrier {
     this.#hub.admission.scheduler.do(this.#requests.isMember ? 'member' : 'client', this.peer, work);
   }
 
-  #read(chunk: Buffer, until: number): boolean {
+  #read(chunk: Buffer): boolean {
+    if (!this.#isAlive) return true;
     let isDone = true;
-    this.#guarded(() => {
-      this.#isReading = true;
-      this.#requests.now = performance.now();
-      isDone = this.#frames.read(chunk, until);
-    });
+    this.#isReading = true;
+    const now = (this.#requests.now = performance.now());
+    try {
+      isDone = this.#frames.read(chunk, now + STEP_MS);
+    } catch (error) {
+      this.#onFault(error);
+    }
     this.#isReading = false;
-    if (this.#isAlive) this.#requests.giveBack();
+    this.#requests.giveBack();
     this.flush();
     return isDone;
   }
 
   /** Whatever goes wrong with one connection ends that one. */
-  #guarded(run: () => void): void {
-    if (!this.#isAlive) return;
-    try {
-      run();
-    } catch (error) {
-      this.refuse(error instanceof ConnectionError ? error : new ConnectionError(CODE.internal, String(error)));
-    }
+  #onFault(error: unknown): void {
+    this.refuse(error instanceof ConnectionError ? error : new ConnectionError(CODE.internal, String(error)));
   }
 
   get calls(): Requests['calls'] {
@@ -224,9 +225,11 @@ export class Connection implements Carrier {
   }
 
   resume(call: Call): void {
-    this.#guarded(() => {
-      this.#requests.deliver(call);
-    });
+    try {
+      if (this.#isAlive) this.#requests.deliver(call);
+    } catch (error) {
+      this.#onFault(error);
+    }
     this.#soon();
   }
 

@@ -40,7 +40,7 @@ export class FrameReader {
 
   /**
    * Returns false if it stopped at `until`, a moment of `performance.now()`: the next read goes on from there. Throws a ConnectionError for
-   * what is no HTTP/2.
+   * what is no HTTP/2. Keeps no view of `chunk`.
    */
   read(chunk: Buffer, until = Infinity): boolean {
     let bytes = chunk.length === 0 ? this.#rest : chunk;
@@ -56,7 +56,7 @@ export class FrameReader {
     for (let next = this.#readFrame(bytes, at); next > at; next = this.#readFrame(bytes, at)) {
       at = next;
       if (at === bytes.length || until === Infinity || performance.now() < until) continue;
-      this.#rest = bytes.subarray(at);
+      this.#rest = bytes === chunk ? Buffer.from(bytes.subarray(at)) : bytes.subarray(at);
       return false;
     }
     this.#rest = at === bytes.length ? NOTHING : Buffer.from(bytes.subarray(at));

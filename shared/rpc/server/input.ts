@@ -1,19 +1,19 @@
 /** When the socket of a connection is read: not while what came before waits for the scheduler, and not while the client takes no answers. */
 import type { Socket } from 'node:net';
+import { readInto } from './socket.ts';
 
 export interface InputPorts {
-  /** Calls back now, or in a later tick. */
-  readonly schedule: (step: () => void) => void;
-  /** Handles what is left from before, and then `chunk`, until this moment of `performance.now()`. Returns whether it is done. */
-  readonly read: (chunk: Buffer, until: number) => boolean;
+  /** Calls back now, or in a later tick. `isShort`: only a few bytes wait. */
+  readonly schedule: (step: () => void, isShort: boolean) => void;
+  /** Handles what is left from before, and then `chunk`, for a short time. Returns whether it is done. */
+  readonly read: (chunk: Buffer) => boolean;
   /** Whether too much waits for the caller. */
   readonly isClogged: () => boolean;
   /** The caller sends no more, and everything that it sent is handled. */
   readonly onEnd: () => void;
 }
 
-/** A call may come in 14 bytes, and one read may bring thousands. Other work may go first after so long. */
-const STEP_MS = 1;
+const SHORT_BYTES = 4 * 1024;
 const NOTHING = Buffer.alloc(0);
 
 export class Input {
@@ -26,12 +26,7 @@ export class Input {
   constructor(socket: Socket, ports: InputPorts) {
     this.#socket = socket;
     this.#ports = ports;
-    socket.on('data', (chunk: Buffer) => {
-      this.#chunk = chunk;
-      this.#state = 'waiting';
-      ports.schedule(this.#step);
-      this.steer();
-    });
+    readInto(socket, this.#onBytes);
     socket.on('end', () => {
       if (this.#state === 'idle') ports.onEnd();
     });
@@ -44,16 +39,28 @@ export class Input {
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
 
+  readonly #onBytes = (bytes: Buffer): void => {
+    // Node may read on although the socket is paused.
+    if (this.#state === 'waiting') this.#chunk = Buffer.concat([this.#chunk, bytes]);
+    else {
+      this.#chunk = bytes;
+      this.#state = 'waiting';
+      this.#ports.schedule(this.#step, bytes.length <= SHORT_BYTES);
+      if (this.#chunk === bytes) this.#chunk = Buffer.from(bytes);
+    }
+    if (this.#state === 'waiting') this.#socket.pause();
+  };
+
   readonly #step = (): void => {
     const chunk = this.#chunk;
     this.#chunk = NOTHING;
     this.#state = 'reading';
-    const isDone = this.#ports.read(chunk, performance.now() + STEP_MS);
+    const isDone = this.#ports.read(chunk);
     this.#state = isDone ? 'idle' : 'waiting';
     // Node also tells of the end while the socket is paused.
     if (isDone && this.#socket.readableEnded) this.#ports.onEnd();
     if (isDone) this.steer();
-    else this.#ports.schedule(this.#step);
+    else this.#ports.schedule(this.#step, false);
   };
 
   /** Whether the caller sends no more, and nothing that it sent waits for the scheduler. */

@@ -12,6 +12,8 @@ const SMALL_BYTES = 1024;
 const LARGE = { bytes: BUFFER_BYTES, most: 192, free: [] as Buffer[] };
 const SMALL = { bytes: SMALL_BYTES, most: 4_096, free: [] as Buffer[] };
 
+const NOTHING = Buffer.alloc(0);
+
 /** Bytes before a message: whether it is compressed, and its length. */
 export const PREFIX_BYTES = 5;
 
@@ -26,7 +28,7 @@ export interface OutputPorts {
 
 export class Output {
   readonly #socket: Socket;
-  /** Whether a buffer may be used again once the socket has none waiting: the bytes of TLS are read later. */
+  /** TLS never finishes a write at once. */
   readonly #isPlain: boolean;
   readonly #ports: OutputPorts;
   #buffer: Buffer | undefined;
@@ -122,17 +124,21 @@ export class Output {
   flushAll(): void {
     const buffer = this.#buffer;
     if (buffer === undefined || this.#at === 0) return;
-    this.#socket.write(buffer.subarray(0, this.#at), this.#onWritten);
+    const socket = this.#socket;
+    const bytes = buffer.subarray(0, this.#at);
+    const isAwaited = !this.#isPlain || this.isFull;
     this.#at = 0;
     this.#buffer = undefined;
+    // A plain socket mostly takes all at once. A callback would then cost a further pass through Node's queues.
+    if (!isAwaited) socket.write(bytes);
+    if (!isAwaited && socket.writableLength === 0) return giveBack(buffer);
+    socket.write(isAwaited ? bytes : NOTHING, () => {
+      giveBack(buffer);
+      this.#count();
+      if (socket.writableLength === 0 && !socket.destroyed) this.#ports.onEmpty();
+    });
     this.#count();
-    if (this.#isPlain && this.#socket.writableLength === 0) giveBack(buffer);
   }
-
-  readonly #onWritten = (): void => {
-    this.#count();
-    if (this.#socket.writableLength === 0 && !this.#socket.destroyed) this.#ports.onEmpty();
-  };
 
   #count(): void {
     const bytes = this.#socket.destroyed ? 0 : this.#socket.writableLength;

@@ -8,6 +8,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import type { Server as TlsServer, TLSSocket, TlsOptions } from 'node:tls';
 import type { Route } from './call.ts';
 import { Connection } from './connection.ts';
+import { soon } from './output.ts';
 import { peerOf } from './socket.ts';
 import { boundWrites } from './tls-writes.ts';
 import type { Hub } from './connection.ts';
@@ -118,7 +119,7 @@ export class GrpcServer {
       isMember: (headers) => members === 'only' || members?.(headers) === true,
       expireAt: (at) => this.#expireAt(at),
       later: (connection) => {
-        if (this.#dirty.push(connection) === 1) queueMicrotask(this.#flush);
+        if (this.#dirty.push(connection) === 1) soon(this.#flush);
       },
       onClosed: (connection) => this.#connections.delete(connection),
       refused: (refusal, peer, why) => {
