@@ -69,8 +69,8 @@ export const learnerSettings = z
       text({ describe: 'a JavaScript module with state machines of your own, the same at all learners', form: 'FILE' }),
     ),
     'apply.interval': duration({
-      describe: 'how often applied values are written to disk; reads do not wait for it',
-      default: '100ms',
+      describe: 'how often applied values are written to disk, and sooner if there are many; reads do not wait for it',
+      default: '500ms',
       min: 1,
     }),
     'check.interval': duration({

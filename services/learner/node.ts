@@ -54,7 +54,7 @@ export interface LearnerNodeOptions {
   readonly acceptors: readonly number[];
   readonly store: Replica;
   readonly newHash: () => Hash;
-  /** `apply.interval`: how often what is applied is brought to disk. Milliseconds. */
+  /** `apply.interval`: how often what is applied is brought to disk at least. Milliseconds. */
   readonly saveMs: number;
   /** `check.interval`: how often everything on disk is read to find damage. Milliseconds. */
   readonly checkMs: number;
@@ -159,7 +159,7 @@ export class LearnerNode {
     this.#fetching = ticker(timing.heartbeatMs / 5, () => this.#fetchMissing());
     this.#storing = [
       ticker(timing.heartbeatMs, () => this.backlog.look()),
-      ticker(options.saveMs, () => this.saving.save()),
+      ticker(Math.min(options.saveMs, timing.heartbeatMs), () => this.saving.tick()),
       ticker(timing.roundMs / 2, () => this.#held.tick()),
     ];
     this.waiting = new Waiting(
@@ -178,7 +178,7 @@ export class LearnerNode {
       connected: () => bitCount(this.acceptors.connected),
     });
     this.backlog = new Backlog(store, options.queueBytesMax, log, clock);
-    this.saving = new Saving(store, clock, ports.onTransaction);
+    this.saving = new Saving(store, clock, options.saveMs, ports.onTransaction);
     this.#check = new DiskCheck(store, ports);
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();

@@ -20,23 +20,17 @@ const CLEARED = { rows: 4_000, bytes: 4 * 1024 * 1024 };
 /** The rows that clients see. */
 export function liveRows(all: ReadableRows): ReadableRows {
   const { isUpper, hasTrie } = readHead(all);
-  const rows = isUpper ? readable(all, () => true) : all;
+  const rows = isUpper ? upper(all) : all;
   return hasTrie ? readableWithTrie(rows) : rows;
 }
 
 /** The same for a command. They follow the head when it changes the bank. */
 export function liveRowsOf(all: WritableRows, head: Head): WritableRows {
-  return writableWithTrie(
-    writable(all, () => head.isUpper),
-    head,
-  );
+  return writableWithTrie(writable(all, head, true), head);
 }
 
 export function idleRowsOf(all: WritableRows, head: Head): WritableRows {
-  return writableWithTrie(
-    writable(all, () => !head.isUpper),
-    head,
-  );
+  return writableWithTrie(writable(all, head, false), head);
 }
 
 /** Removes some rows of the idle bank, if it has leftovers. */
@@ -73,36 +67,41 @@ function* rowsOfBank(all: ReadableRows, isUpper: boolean): Iterable<Row> {
       yield* all.range(Uint8Array.of(kind + 1), Uint8Array.of(COMMON[at + 1] ?? UPPER));
 }
 
-/** A range must lie within one kind of rows. */
-function readable(all: ReadableRows, isUpper: () => boolean): ReadableRows {
+function upper(all: ReadableRows): ReadableRows {
   const pass = all.pass?.bind(all);
-  const isShifted = (from: Uint8Array): boolean => isUpper() && !isCommon(from);
   const rows: ReadableRows = {
-    get: (key) => all.get(storedKey(key, isUpper())),
-    range: (from, below) => (isShifted(from) ? upperRange(all, from, below) : all.range(from, below)),
+    get: (key) => all.get(storedKey(key, true)),
+    range: (from, below) => rangeIn(all, true, from, below),
     isTimeToPause: () => all.isTimeToPause?.() === true,
   };
   if (pass === undefined) return rows;
   return {
     ...rows,
     pass: (from, below, most) => {
-      if (!isShifted(from)) return pass(from, below, most);
+      if (isCommon(from)) return pass(from, below, most);
       const { count, next } = pass(shifted(from, UPPER), shifted(below, UPPER), most);
       return { count, next: next && shifted(next, -UPPER) };
     },
   };
 }
 
-function writable(all: WritableRows, isUpper: () => boolean): WritableRows {
+function writable(all: WritableRows, head: Head, isLive: boolean): WritableRows {
   return {
-    ...readable(all, isUpper),
+    get: (key) => all.get(storedKey(key, head.isUpper === isLive)),
+    range: (from, below) => rangeIn(all, head.isUpper === isLive, from, below),
+    isTimeToPause: () => all.isTimeToPause?.() === true,
     set: (key, value) => {
-      all.set(storedKey(key, isUpper()), value);
+      all.set(storedKey(key, head.isUpper === isLive), value);
     },
     delete: (key) => {
-      all.delete(storedKey(key, isUpper()));
+      all.delete(storedKey(key, head.isUpper === isLive));
     },
   };
+}
+
+/** A range must lie within one kind of rows. */
+function rangeIn(all: ReadableRows, isUpper: boolean, from: Uint8Array, below: Uint8Array | undefined): Iterable<Row> {
+  return isUpper && !isCommon(from) ? upperRange(all, from, below) : all.range(from, below);
 }
 
 function* upperRange(all: ReadableRows, from: Uint8Array, below: Uint8Array | undefined): Iterable<Row> {

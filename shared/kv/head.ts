@@ -1,4 +1,5 @@
 /** What a store keeps about itself, in one row that every command may change. */
+import { copyOf } from '../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { readMark, rowKeys, writeMark } from './rows.ts';
@@ -55,6 +56,11 @@ export const STEP_MS = 1_000;
 /** Among the flags of the row. */
 const KNOWS_DUE = 16;
 
+/** What a store without that row has: revision 1, no compaction, and the least `stepMax`. */
+const FIRST_HEAD = copyOf(
+  [1, 0, 0, 0, 0, 0, 0, STEP_MS, 0, 0, 0].reduce((to, n) => to.varint(n), new ByteWriter()).done(),
+);
+
 /** The start of 2026, in milliseconds since 1970. */
 const REVISIONS_SINCE = 1_767_225_600_000;
 
@@ -64,26 +70,7 @@ export function revisionOfTime(unixMs: number): number {
 }
 
 export function readHead(rows: ReadableRows): Head {
-  const row = rows.get(rowKeys.head);
-  if (row === undefined)
-    return {
-      revision: 1,
-      compacted: -1,
-      swept: -1,
-      sweepAt: { revision: 0, sub: 0 },
-      round: 0,
-      clock: 0,
-      stepMax: STEP_MS,
-      unmoved: 0,
-      bytes: 0,
-      full: 0,
-      ...flagsIn(0),
-      due: undefined,
-      deletedAt: 0,
-      markedAt: 0,
-      marks: [],
-    };
-  const from = new ByteReader(row, 'the head of the store');
+  const from = new ByteReader(rows.get(rowKeys.head) ?? FIRST_HEAD, 'the head of the store');
   let flags: number;
   return {
     revision: from.varint(),
@@ -96,7 +83,10 @@ export function readHead(rows: ReadableRows): Head {
     unmoved: from.varint(),
     bytes: from.varint(),
     full: from.varint(),
-    ...flagsIn((flags = from.ended ? 0 : from.varint())),
+    hasLongKeys: ((flags = from.ended ? 0 : from.varint()) & 1) > 0,
+    isUpper: (flags & 2) > 0,
+    hasLeftovers: (flags & 4) > 0,
+    hasTrie: (flags & 8) > 0,
     due: (flags & KNOWS_DUE) === 0 ? undefined : from.varint() || Infinity,
     deletedAt: from.ended ? 0 : from.varint(),
     markedAt: from.ended ? 0 : from.varint(),
@@ -109,15 +99,6 @@ function unsettledIn(from: ByteReader): Unsettled[] {
   while (!from.ended)
     marks.push({ ...readMark(from.raw(from.varint())), settled: from.varint(), next: from.raw(from.varint()) });
   return marks;
-}
-
-function flagsIn(bits: number): Pick<Head, 'hasLongKeys' | 'isUpper' | 'hasLeftovers' | 'hasTrie'> {
-  return {
-    hasLongKeys: (bits & 1) > 0,
-    isUpper: (bits & 2) > 0,
-    hasLeftovers: (bits & 4) > 0,
-    hasTrie: (bits & 8) > 0,
-  };
 }
 
 export function writeHead(rows: WritableRows, head: Head): void {

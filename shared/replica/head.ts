@@ -15,6 +15,7 @@ import type { Amount, Change, Rows } from './rows.ts';
 /** What is kept in memory for every log. `saved`, `expired` and `sessions` describe the session rows. */
 export interface LogEntry {
   readonly name: string;
+  readonly nameBytes: Uint8Array;
   readonly number: number;
   first: number;
   /** Bytes of its stored entries. NaN for a log that an older version wrote, until they are counted. */
@@ -40,6 +41,7 @@ export interface LogEntry {
 export function newEntry(name: string, number: number): LogEntry {
   return {
     name,
+    nameBytes: new TextEncoder().encode(name),
     number,
     first: 0,
     bytes: 0,
@@ -182,13 +184,13 @@ export function readState(number: number, row: Uint8Array): LogEntry | undefined
 }
 
 /** The row with the progress of a log. It is written in the same transaction as the data that it describes. */
-export function writeState(entry: LogEntry): Uint8Array {
-  const name = new TextEncoder().encode(entry.name);
+export function writeState(entry: LogEntry, next = entry.next, bytes = entry.bytes): Uint8Array {
+  const name = entry.nameBytes;
   const to = new ByteWriter(name.length + 48).varint(name.length).raw(name);
-  to.varint(entry.next)
+  to.varint(next)
     .varint(entry.saved)
     .varint(entry.expired + 1);
-  to.varint(entry.first).varint(entry.sum.high).varint(entry.sum.low).varint(entry.bytes);
+  to.varint(entry.first).varint(entry.sum.high).varint(entry.sum.low).varint(bytes);
   // A log whose sessions are not counted has had no entry applied since an older version wrote it.
   if (entry.sessions !== undefined) to.varint(entry.sessions).varint(entry.sum.version);
   return to.done();

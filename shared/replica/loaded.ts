@@ -53,6 +53,7 @@ export class LoadedLogs {
   readonly #options: LoadedLogsOptions;
   /** In the order of their last use. */
   readonly #logs = new Map<LogEntry, Loaded>();
+  #last: Loaded | undefined;
   #bytes = 0;
   /** The one with the largest table; undefined until it is looked for again. */
   #largest: Loaded | undefined;
@@ -80,8 +81,9 @@ export class LoadedLogs {
     if (entry === this.#fresh) this.#fresh = undefined;
     const known = this.#logs.get(entry);
     if (known === undefined) return this.#add(entry, this.#loadAtOnce(entry));
+    if (known === this.#last) return known.state;
     this.#logs.delete(entry);
-    this.#logs.set(entry, known);
+    this.#logs.set(entry, (this.#last = known));
     return known.state;
   }
 
@@ -163,7 +165,7 @@ export class LoadedLogs {
   }
 
   #add(entry: LogEntry, state: LogState): LogState {
-    this.#logs.set(entry, { state, bytes: 0 });
+    this.#logs.set(entry, (this.#last = { state, bytes: 0 }));
     this.fit(entry);
     return state;
   }
@@ -190,6 +192,7 @@ export class LoadedLogs {
     if (dropped !== undefined) this.#areSmall.set(entry, dropped.bytes <= SMALL.bytes);
     this.#bytes -= dropped?.bytes ?? 0;
     this.#logs.delete(entry);
+    if (dropped === this.#last) this.#last = undefined;
     if (dropped === this.#largest) this.#largest = undefined;
   }
 

@@ -65,10 +65,11 @@ export class LogState {
   *apply(chosen: ChosenBatch, sink: ApplySink): Generator<void, string | undefined> {
     const { log, first, ballot } = chosen;
     assert(first === this.next, 'R11', () => `log "${log}" goes on at slot ${this.next}, not ${first}`);
-    const batch = canonical(chosen.batch);
+    const values = chosen.batch.values();
+    const batch = canonical(chosen.batch, values);
     this.bytesSinceSaved += batch.bytes.length;
     try {
-      return yield* this.#applyEach({ log, first, ballot, batch }, sink);
+      return yield* this.#applyEach({ log, first, ballot, batch }, values, sink);
     } catch (error) {
       if (error instanceof Damage || error instanceof StoreDamage || error instanceof HalfApplied) throw error;
       // Entries cannot cause it: their errors stop the log. But earlier commands of the batch may have changed rows.
@@ -76,19 +77,23 @@ export class LogState {
     }
   }
 
-  *#applyEach({ log, first, ballot, batch }: ChosenBatch, sink: ApplySink): Generator<void, string | undefined> {
+  *#applyEach(
+    { log, first, ballot, batch }: ChosenBatch,
+    values: readonly Uint8Array[],
+    sink: ApplySink,
+  ): Generator<void, string | undefined> {
     let reported = first;
-    let exceptions = new Map<number, Applied>();
+    let exceptions: Map<number, Applied> | undefined;
     const report = (next: number): void => {
       if (next === reported) return;
       sink.applied(reported, next, encodeRecord(ballot, batch.slice(reported - first, next - first), exceptions));
       reported = next;
-      exceptions = new Map();
+      exceptions = undefined;
     };
     let slot = first;
     let at = 0;
     let halt: string | undefined;
-    for (const bytes of batch.values()) {
+    for (const bytes of values) {
       const entry = readEntry(log, slot, bytes);
       if (typeof entry === 'string') {
         report(slot);
@@ -114,7 +119,7 @@ export class LogState {
         if (error instanceof Damage || error instanceof StoreDamage) throw error;
         return whyStopped(log, slot, error);
       }
-      if (isUnusual(slot, applied)) exceptions.set(slot - reported, applied);
+      if (isUnusual(slot, applied)) (exceptions ??= new Map()).set(slot - reported, applied);
       at = this.#hash(batch, at, bytes, applied, sink);
       slot++;
       if (halt !== undefined) break;
@@ -189,13 +194,12 @@ function handOn(sink: ApplySink, log: string, slot: number, command: Command, re
 
 /** The entry, or why no learner of this version can apply it. */
 function readEntry(log: string, slot: number, bytes: Uint8Array): Entry | string {
-  const where = `slot ${slot} of log "${log}"`;
   try {
     const entry = decodeEntry(bytes);
     if (entry.kind !== 'unknown') return entry;
-    return `${where} holds an entry of kind ${entry.number}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
+    return `slot ${slot} of log "${log}" holds an entry of kind ${entry.number}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
   } catch (error) {
-    return `${where} holds ${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/run/alerts.md#synodlogstopped`;
+    return `slot ${slot} of log "${log}" holds ${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/run/alerts.md#synodlogstopped`;
   }
 }
 
@@ -212,8 +216,7 @@ function fingerprintOf(sessions: Sessions, machine: MachineState | undefined): U
 }
 
 /** The batch in its shortest framing. A length can be encoded in more bytes than necessary, which must not affect the digest. */
-function canonical(batch: Batch): Batch {
-  const values = batch.values();
+function canonical(batch: Batch, values: readonly Uint8Array[]): Batch {
   let size = 0;
   for (const value of values) size += framedSize(value);
   return size === batch.bytes.length ? batch : Batch.of(values);

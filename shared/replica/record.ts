@@ -66,7 +66,9 @@ export function isUnusual(slot: number, applied: Applied): boolean {
   );
 }
 
-export function encodeRecord(ballot: Ballot, batch: Batch, exceptions: ReadonlyMap<number, Applied>): Uint8Array {
+const NO_EXCEPTIONS: ReadonlyMap<number, Applied> = new Map();
+
+export function encodeRecord(ballot: Ballot, batch: Batch, exceptions = NO_EXCEPTIONS): Uint8Array {
   const to = new ByteWriter(64 + batch.bytes.length);
   to.varint(ballot.round).varint(ballot.proposer).hex(ballot.incarnation).varint(ballot.kind).varint(batch.count);
   to.varint(exceptions.size);

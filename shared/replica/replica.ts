@@ -232,7 +232,8 @@ export class Replica {
    * (R11).
    */
   *apply(chosen: ChosenBatch): Generator<void, void> {
-    yield* this.load(chosen.log);
+    const known = this.#logs.get(chosen.log);
+    if (known !== undefined && this.#loaded.peek(known) === undefined) yield* this.load(chosen.log);
     this.#saver.assertSound();
     // What was learned before the log ended may still have waited.
     if (this.isGone(chosen.log)) return;

@@ -24,7 +24,8 @@ export function sinkOf(
     applied: (first, next, record) => {
       // What can fail comes first: a batch that is saved without its progress looks like damage.
       const bytes = entry.bytes + record.length;
-      const [stateKey, state] = [keys.state(number), writeState({ ...entry, next, bytes })];
+      const stateKey = keys.state(number);
+      const state = writeState(entry, next, bytes);
       buffer.put(keys.batch(number, first), record);
       buffer.put(stateKey, state);
       entry.bytes = bytes;

@@ -1,11 +1,15 @@
 /** The work on a learner's disk that no caller waits for: saving what is applied, and reading everything now and then to find damage. */
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
+import { beatOf } from '../../../shared/base/ticker.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 
 /** Rows that nobody needs any more are removed a few at a time. */
 export const SWEPT_ROWS = 1_000;
+
+/** So much is saved without waiting for the interval: all of a transaction is handed to LMDB in one go. */
+const MUCH_BYTES = 512 * 1024;
 
 /** One transaction at a time, and none while nothing changes. */
 export class Saving {
@@ -14,8 +18,14 @@ export class Saving {
   readonly #onSaved: (slots: number, ms: number) => void;
   /** When the save under way began. */
   #since: number | undefined;
+  readonly #intervalMs: number;
+  /** The number of the interval with the last save. */
+  #beat: number;
+  #isSweeping = false;
 
-  constructor(store: Replica, clock: Clock, onSaved: (slots: number, ms: number) => void) {
+  constructor(store: Replica, clock: Clock, intervalMs: number, onSaved: (slots: number, ms: number) => void) {
+    this.#intervalMs = intervalMs;
+    this.#beat = beatOf(clock.now(), intervalMs);
     this.#store = store;
     this.#clock = clock;
     this.#onSaved = onSaved;
@@ -26,11 +36,19 @@ export class Saving {
     return this.#since === undefined ? 0 : this.#clock.now() - this.#since;
   }
 
+  /** A transaction costs milliseconds however small it is, so a few changes wait for the interval. Returns as `save`. */
+  tick(): boolean {
+    const bytes = this.#store.unsavedBytes;
+    const isDue = beatOf(this.#clock.now(), this.#intervalMs) > this.#beat;
+    return isDue || this.#isSweeping || bytes >= MUCH_BYTES ? this.save() : bytes > 0;
+  }
+
   /** False if all is on disk. */
   save(): boolean {
     if (this.#since !== undefined) return true;
     // Only now: what is removed waits in memory for its save, which a full disk may delay for long.
-    this.#store.sweep(SWEPT_ROWS);
+    this.#isSweeping = this.#store.sweep(SWEPT_ROWS);
+    this.#beat = beatOf(this.#clock.now(), this.#intervalMs);
     if (this.#store.unsavedBytes === 0) return false;
     this.#since = this.#clock.now();
     this.#store.save().then(

@@ -30,7 +30,7 @@ import { amountOf, marginsOf, neededFor, usageOf } from './usage.ts';
 import type { Usage } from './usage.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../damage.ts';
-import { discarding, isShort, keys } from '../rows.ts';
+import { discarding, isShort, keys, PREFIX_BYTES } from '../rows.ts';
 import type { Amount, Change, FileUse, Rows, RowSnapshot, SpaceLeft } from '../rows.ts';
 
 export interface LmdbRowsOptions {
@@ -101,8 +101,13 @@ export class LmdbRows implements Rows {
   #hasMadeSpace = false;
   /** While one is open, the pages that became free since it began cannot be used again. */
   readonly #snapshots = new Set<Pinned>();
-  /** Of the last lookup that found nothing, until the next commit. Every put looks up a new row of history, and these share one gap. */
-  #gap: (Gap & { readonly log: number | undefined }) | undefined;
+  /**
+   * Of the last lookups that found nothing, by the first byte of a machine's key, until the next commit. Every put
+   * looks up a new row of history, and these share one gap.
+   */
+  readonly #gaps = new Map<number | undefined, Gap & { readonly log: number | undefined }>();
+  /** As of the last transaction that has ended. */
+  #usage: Usage | undefined;
   readonly #edges = new Edges();
 
   constructor(options: LmdbRowsOptions) {
@@ -141,6 +146,8 @@ export class LmdbRows implements Rows {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
+    const gap = this.#gaps.get(key[PREFIX_BYTES]);
+    if (gap !== undefined && isInGap(key, gap) && gap.log === machineOfKey(key)) return undefined;
     const value = this.#found(key);
     if (value !== undefined) return value;
     this.#requireOrder(() => this.#isAbsent(key));
@@ -148,11 +155,9 @@ export class LmdbRows implements Rows {
   }
 
   #isAbsent(key: Uint8Array): boolean {
-    const log = machineOfKey(key);
-    if (this.#gap !== undefined && this.#gap.log === log && isInGap(key, this.#gap)) return true;
     const gap = gapAt(this.#live.lending, this.#withEdges({ start: key }));
-    this.#gap = gap === undefined ? undefined : { ...gap, log };
-    return this.#gap !== undefined;
+    if (gap !== undefined) this.#gaps.set(key[PREFIX_BYTES], { ...gap, log: machineOfKey(key) });
+    return gap !== undefined;
   }
 
   /** A read of a state machine's rows throws `Damage` if one of them may hide at its edges. Offline, all rows are checked first. */
@@ -203,6 +208,7 @@ export class LmdbRows implements Rows {
     // The transaction that all reads share may have begun before the last commit.
     file.db.resetReadTxn();
     const transaction = file.db.useReadTransaction();
+    this.#usage = undefined;
     const { spare, end } = this.#file([]);
     const mark = { spare, end };
     this.#snapshots.add(mark);
@@ -345,7 +351,8 @@ export class LmdbRows implements Rows {
   commit(changes: readonly Change[], noSpace?: () => Error): Promise<void> {
     // What an opening would tidy lies above the end of its log, where nothing is read.
     if (changes.length === 0 || this.#options.isReadOnly === true) return Promise.resolve();
-    if (this.#waiting === undefined && this.#fits(changes)) return this.#writeBeside(changes);
+    const amount = amountOf(changes);
+    if (this.#waiting === undefined && this.#fits(amount)) return this.#writeBeside(changes, amount);
     const written = this.#written(this.#waiting, changes);
     const waiting: Promise<void> = written
       .catch(() => undefined)
@@ -365,6 +372,7 @@ export class LmdbRows implements Rows {
         // Nothing else can spoil a transaction of one small row.
         throw await this.#writeError(error, [...DAMAGE_CODES, BAD_TXN]);
       });
+      this.#usage = undefined;
     }
     await this.#db.flushed;
   }
@@ -403,6 +411,7 @@ export class LmdbRows implements Rows {
     }
     this.#replaced.set(old, this.#file().end);
     this.#live = shrinking.file;
+    this.#usage = undefined;
     this.#shrinking = undefined;
     // They hold no page of the new file.
     this.#snapshots.clear();
@@ -447,10 +456,10 @@ export class LmdbRows implements Rows {
   }
 
   /** Writes a transaction while others may be under way: copies commit beside the saves. */
-  #writeBeside(changes: readonly Change[]): Promise<void> {
+  #writeBeside(changes: readonly Change[], amount: Amount): Promise<void> {
     const written = this.#write(changes);
     const ended: Promise<unknown> = written.catch(() => undefined).then(() => this.#underWay.delete(ended));
-    this.#underWay.set(ended, neededFor(this.#file(), amountOf(changes)));
+    this.#underWay.set(ended, neededFor(this.#file(), amount));
     return written;
   }
 
@@ -459,13 +468,13 @@ export class LmdbRows implements Rows {
     await Promise.all([before, ...this.#underWay.keys()]);
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
-    if (!this.#fits(changes)) {
+    if (!this.#fits(amountOf(changes))) {
       if (onFull === undefined) throw new WriteFailure(fullText(folder));
       onFull(fullText(folder));
       do {
         if (!(await this.#makeSpace())) await this.#impatient.dismiss(AGAIN_MS);
         changes = this.#givenUp.without(all);
-      } while (!this.#fits(changes));
+      } while (!this.#fits(amountOf(changes)));
       onFull(undefined);
     }
     await this.#write(changes);
@@ -478,7 +487,7 @@ export class LmdbRows implements Rows {
     if (next === undefined) return false;
     const { log, removals } = next;
     // This may use the reserve, and the tail of the file: nothing else gives space back.
-    while (removals.length > 0 && !this.#fits(removals, 0)) removals.length >>= 1;
+    while (removals.length > 0 && !this.#fits(amountOf(removals), 0)) removals.length >>= 1;
     if (removals.length === 0) return false;
     // LMDB uses pages again only after a later transaction is on disk, too.
     for (const changes of [removals, []]) {
@@ -493,9 +502,9 @@ export class LmdbRows implements Rows {
    * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. To shrink
    * the file takes space, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too.
    */
-  #fits(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
+  #fits(amount: Amount, reserve = RESERVE_BYTES): boolean {
     const file = this.#file();
-    return this.#hasBytes(neededFor(file, amountOf(changes)), file, reserve);
+    return this.#hasBytes(neededFor(file, amount), file, reserve);
   }
 
   #hasBytes(wanted: number, { spare, end }: Usage, reserve = RESERVE_BYTES): boolean {
@@ -530,7 +539,7 @@ export class LmdbRows implements Rows {
 
   /** `spare`: half the bytes of the pages that can be used again while `snapshots` are open. */
   #file(snapshots: Iterable<Pinned> = this.#snapshots): Usage {
-    const usage = usageOf(this.#db.getStats());
+    const usage = (this.#usage ??= usageOf(this.#db.getStats()));
     let { spare } = usage;
     // Once the file has grown, no free page counts: LMDB found none that it could use.
     for (const snapshot of snapshots) spare = Math.min(spare, usage.end > snapshot.end ? 0 : snapshot.spare);
@@ -555,7 +564,8 @@ export class LmdbRows implements Rows {
     } catch (error) {
       throw await this.#writeError(error, DAMAGE_CODES);
     } finally {
-      this.#gap = undefined;
+      this.#gaps.clear();
+      this.#usage = undefined;
     }
     if (this.#shrinking !== undefined) await this.#shrinking.add(changes, stored);
     this.#keepTail();

@@ -70,7 +70,8 @@ export function neededFor({ copies }: Usage, ...amounts: readonly Amount[]): num
 }
 
 export function amountOf(changes: readonly Change[]): Amount {
-  let [keyBytes, valueBytes] = [0, 0];
+  let keyBytes = 0;
+  let valueBytes = 0;
   for (const { key, value } of changes) {
     keyBytes += key.length;
     valueBytes += value?.length ?? 0;
