@@ -5,7 +5,7 @@
 
 const BLOCK_BYTES = 32 * 1024;
 /** Longer ones are worth a buffer of their own. */
-const SHARED_BYTES_MAX = 2_048;
+const SHARED_BYTES_MAX = 8_192;
 
 /** Up to this length, an array has no buffer until somebody asks for one. */
 export const INLINE_BYTES_MAX = 64;

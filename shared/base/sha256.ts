@@ -3,7 +3,11 @@ import { hash } from 'node:crypto';
 
 /** The 32 bytes of the digest. */
 export function sha256(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(hash('sha256', bytes, 'buffer'));
+  // Node takes as long to make a buffer for the digest as to hash two kilobytes.
+  const text = hash('sha256', bytes, 'binary');
+  const digest = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) digest[at] = text.charCodeAt(at);
+  return digest;
 }
 
 /** The first 16 bytes of the digest, as 32 hex digits. */

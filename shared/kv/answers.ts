@@ -112,7 +112,7 @@ export class Answers {
    * them. `looked`: the rows, from `limited` or `counted`.
    */
   *takeFor(rows: ReadableRows, looked: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps<Extents | undefined> {
-    if (this.version < ATOMIC_VERSION) {
+    if (this.version < ATOMIC_VERSION || !ops.some(({ request }) => request?.$case === 'requestDeleteRange')) {
       this.take(yield* sizeOf(looked, head, ops));
       return undefined;
     }
@@ -214,8 +214,8 @@ function* sizeOf(rows: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps
     bytes += bytesOfPut(rows, head, request.value);
     if (!ignoreValue) written.push({ key, size: sizeOfKey(key, value.length) });
   }
-  const writtenIn = sizesWithin(written);
-  let keysIn: typeof writtenIn | undefined;
+  let writtenIn: ReturnType<typeof sizesWithin> | undefined;
+  let keysIn: typeof writtenIn;
   for (const { request } of ops)
     if (request?.$case === 'requestRange') {
       const { countOnly, key, rangeEnd } = request.value;
@@ -223,7 +223,7 @@ function* sizeOf(rows: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps
       // It may look at what is put beside it, and answer with that.
       keysIn ??= sizesWithin(written.map((each) => ({ key: each.key, size: 1 })));
       ownRows += Math.max(0, keysIn(boundsOf(key, rangeEnd)) - FREE);
-      if (!countOnly) bytes += writtenIn(boundsOf(key, rangeEnd));
+      if (!countOnly) bytes += (writtenIn ??= sizesWithin(written))(boundsOf(key, rangeEnd));
     } else if (request?.$case === 'requestDeleteRange') {
       const { key, rangeEnd, prevKv } = request.value;
       yield* eachKey(rows, head, boundsOf(key, rangeEnd), revision, (found) => {

@@ -45,10 +45,10 @@ function requireDistinctKeys({ success, failure }: TxnRequest): void {
 /** Comparisons and operations, with those of inner transactions. */
 export function countOps({ compare, success, failure }: TxnRequest, depth = 1): number {
   if (depth > DEPTH_MAX) return Infinity;
-  const inner = [...success, ...failure].map(({ request }) =>
-    request?.$case === 'requestTxn' ? countOps(request.value, depth + 1) : 0,
-  );
-  return inner.reduce((sum, ops) => sum + ops, compare.length + success.length + failure.length);
+  let count = compare.length + success.length + failure.length;
+  for (const { request } of success) if (request?.$case === 'requestTxn') count += countOps(request.value, depth + 1);
+  for (const { request } of failure) if (request?.$case === 'requestTxn') count += countOps(request.value, depth + 1);
+  return count;
 }
 
 function checkOps({ compare, success, failure }: TxnRequest, opsMax: number): void {

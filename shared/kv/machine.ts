@@ -8,7 +8,7 @@ import { SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import { AlarmRequest_AlarmAction, AlarmType, RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts';
-import type { AlarmMember, AlarmRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import type { AlarmMember, AlarmRequest, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Command, Outcome } from '../wire/gen-store/synod/store/v1/store.ts';
 import type { Request, Result } from '../wire/gen-store/synod/store/v1/store.ts';
 import { Answers, bytesOfPut } from './answers.ts';
@@ -357,9 +357,11 @@ function requireSpace({ full }: Head): void {
 
 /** Also in its inner transactions: elsewhere, these fill a store that is full. */
 function mayPut({ success, failure }: TxnRequest): boolean {
-  return [...success, ...failure].some(
-    ({ request }) => request?.$case === 'requestPut' || (request?.$case === 'requestTxn' && mayPut(request.value)),
-  );
+  return success.some(isPutting) || failure.some(isPutting);
+}
+
+function isPutting({ request }: RequestOp): boolean {
+  return request?.$case === 'requestPut' || (request?.$case === 'requestTxn' && mayPut(request.value));
 }
 
 /** The alarms that are on, of one kind or all; or the one that was switched on or off. */

@@ -27,9 +27,9 @@ import { leaseOf, reserveKeys } from './leases.ts';
 import { requireStorable } from './long-keys.ts';
 import { Extent } from './marks.ts';
 import { range, revisionHeader } from './range.ts';
-import { boundsOf, eachKey, find, keyValue, PAUSE_BYTES, stateOf, withValue } from './reading.ts';
+import { boundsOf, eachKey, find, PAUSE_BYTES, stateOf, withValue } from './reading.ts';
 import type { AnswerRows, Found, Readable } from './reading.ts';
-import type { Bounds } from './rows.ts';
+import type { Bounds, KeyState } from './rows.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import type { Writing } from './writing.ts';
@@ -37,13 +37,13 @@ import type { Writing } from './writing.ts';
 /** After so many operations there is a pause. */
 const PAUSE_OPS = 50;
 const NOTHING = new Uint8Array(0);
-const ABSENT = keyValue(NOTHING, { revision: 0, create: 0, version: 0, lease: 0n }, NOTHING);
+const ABSENT: KeyState = { revision: 0, sub: 0, create: 0, version: 0, lease: 0n, size: 0 };
 
 /** The branch that was chosen, and those of the transactions within it, by their places. */
 interface Branch {
   readonly succeeded: boolean;
   readonly ops: readonly RequestOp[];
-  readonly inner: ReadonlyMap<number, Branch>;
+  readonly inner: readonly (Branch | undefined)[];
 }
 
 type Past = ReadonlyMap<RangeRequest, RangeResponse>;
@@ -81,8 +81,14 @@ export function* txn(
   const looked = answers.limited(rows, countOps(request));
   const branch = yield* choose(looked, now, request);
   check(looked, now, branch, changes.version);
-  const response = yield* run(rows, now, branch, changes, yield* prepare(looked, branch, changes, answers));
-  return { ...response, header: revisionHeader(changes.revision) };
+  const { succeeded, responses } = yield* run(
+    rows,
+    now,
+    branch,
+    changes,
+    yield* prepare(looked, branch, changes, answers),
+  );
+  return { header: revisionHeader(changes.revision), succeeded, responses };
 }
 
 /** The same for one that `isReadOnly`. `read` answers its ranges. */
@@ -101,9 +107,11 @@ function* prepare(looked: AnswerRows, branch: Branch, writing: Writing, answers:
   const { rows, head, version } = writing;
   const ops = opsOf(branch);
   const extents = yield* answers.takeFor(rows, looked, head, ops);
-  const past = version >= PAST_FIRST_VERSION ? yield* readPast(rows, head, branch) : undefined;
-  const puts = ops.flatMap(({ request }) => (request?.$case === 'requestPut' ? [request.value] : []));
-  yield* reserveKeys(writing, puts);
+  const past = version >= PAST_FIRST_VERSION && ops.some(namesRevision) ? yield* readPast(rows, head, ops) : undefined;
+  const leased: PutRequest[] = [];
+  for (const { request } of ops)
+    if (request?.$case === 'requestPut' && request.value.lease !== 0n) leased.push(request.value);
+  if (leased.length > 0) yield* reserveKeys(writing, leased);
   return { past, extents };
 }
 
@@ -161,15 +169,21 @@ function* choose(rows: ReadableRows, now: Readable, request: TxnRequest): Steps<
   let succeeded = true;
   for (const compare of request.compare) succeeded &&= yield* holds(rows, now, compare);
   const ops = succeeded ? request.success : request.failure;
-  const inner = new Map<number, Branch>();
-  for (const [at, { request: op }] of ops.entries())
-    if (op?.$case === 'requestTxn') inner.set(at, yield* choose(rows, now, op.value));
+  const inner: (Branch | undefined)[] = [];
+  for (const { request: op } of ops)
+    inner.push(op?.$case === 'requestTxn' ? yield* choose(rows, now, op.value) : undefined);
   return { succeeded, ops, inner };
 }
 
 /** All operations that will be done, in whatever depth. */
-function opsOf({ ops, inner }: Branch): RequestOp[] {
-  return [...ops, ...[...inner.values()].flatMap(opsOf)];
+function opsOf({ ops, inner }: Branch): readonly RequestOp[] {
+  let all = ops;
+  for (const within of inner) if (within !== undefined) all = all.concat(opsOf(within));
+  return all;
+}
+
+function namesRevision({ request }: RequestOp): boolean {
+  return request?.$case === 'requestRange' && request.value.revision > 0n;
 }
 
 function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, version: number): void {
@@ -181,7 +195,7 @@ function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, versio
       // A negative one, which means the present elsewhere, is below the first compaction here.
       if (wanted < now.compacted) throw new Refusal('mvcc: required revision has been compacted');
     }
-    const within = inner.get(at);
+    const within = inner[at];
     if (within !== undefined) check(rows, now, within, version);
   }
 }
@@ -190,9 +204,9 @@ function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, versio
  * The answers to the ranges that name a revision, which the transaction's changes cannot alter. After the changes, each
  * range would read the events of all changed keys, with their values, and no limit has counted those.
  */
-function* readPast(rows: ReadableRows, now: Readable, branch: Branch): Steps<Past> {
+function* readPast(rows: ReadableRows, now: Readable, ops: readonly RequestOp[]): Steps<Past> {
   const past = new Map<RangeRequest, RangeResponse>();
-  for (const { request } of opsOf(branch)) {
+  for (const { request } of ops) {
     if (request?.$case !== 'requestRange' || request.value.revision <= 0n) continue;
     past.set(request.value, yield* range(rows, now, request.value));
     yield;
@@ -212,7 +226,7 @@ function* run(
   const responses: ResponseOp[] = [];
   for (const [at, { request }] of ops.entries()) {
     if (at % PAUSE_OPS === PAUSE_OPS - 1 || rows.isTimeToPause?.() === true) yield;
-    const within = inner.get(at);
+    const within = inner[at];
     if (within !== undefined) {
       const value = yield* run(rows, now, within, writing, plan, since);
       responses.push({ response: { $case: 'responseTxn', value } });
@@ -248,13 +262,13 @@ function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolea
     rows.hold?.(each.key.length);
     found.push(each);
   });
-  if (found.length === 0) return target !== Target.VALUE && isAsWanted(compare, ABSENT);
+  if (found.length === 0) return target !== Target.VALUE && isAsWanted(compare, ABSENT, NOTHING);
   let bytes = 0;
   for (const each of found) {
     if (target === Target.VALUE) rows.expectValue?.(each.state.size);
-    const kv = target === Target.VALUE ? withValue(rows, each) : keyValue(each.key, each.state, NOTHING);
-    if (!isAsWanted(compare, kv)) return false;
-    bytes += kv.value.length;
+    const value = target === Target.VALUE ? withValue(rows, each).value : NOTHING;
+    if (!isAsWanted(compare, each.state, value)) return false;
+    bytes += value.length;
     if (bytes < PAUSE_BYTES) continue;
     bytes = 0;
     yield;
@@ -262,8 +276,8 @@ function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolea
   return true;
 }
 
-function isAsWanted(compare: Compare, kv: KeyValue): boolean {
-  const order = orderOf(compare, kv);
+function isAsWanted(compare: Compare, state: KeyState, value: Uint8Array): boolean {
+  const order = orderOf(compare, state, value);
   switch (compare.result) {
     case Wanted.EQUAL:
       return order === 0;
@@ -279,22 +293,22 @@ function isAsWanted(compare: Compare, kv: KeyValue): boolean {
 }
 
 /** How the key's value compares with the given one, which counts as 0 or empty if it belongs to another target. */
-function orderOf({ target, targetUnion }: Compare, kv: KeyValue): number {
-  const number = (name: 'version' | 'createRevision' | 'modRevision' | 'lease'): number => {
+function orderOf({ target, targetUnion }: Compare, state: KeyState, value: Uint8Array): number {
+  const number = (name: 'version' | 'createRevision' | 'modRevision' | 'lease', own: number | bigint): number => {
     const wanted = targetUnion?.$case === name ? targetUnion.value : 0n;
-    return kv[name] < wanted ? -1 : kv[name] > wanted ? 1 : 0;
+    return own < wanted ? -1 : own > wanted ? 1 : 0;
   };
   switch (target) {
     case Target.VALUE:
-      return compareBytes(kv.value, targetUnion?.$case === 'value' ? targetUnion.value : NOTHING);
+      return compareBytes(value, targetUnion?.$case === 'value' ? targetUnion.value : NOTHING);
     case Target.VERSION:
-      return number('version');
+      return number('version', state.version);
     case Target.CREATE:
-      return number('createRevision');
+      return number('createRevision', state.create);
     case Target.MOD:
-      return number('modRevision');
+      return number('modRevision', state.revision);
     case Target.LEASE:
-      return number('lease');
+      return number('lease', state.lease);
     default:
       return 0;
   }

@@ -37,7 +37,8 @@ export class Writing {
 
   /** What can be read now, these changes included. */
   get now(): Readable {
-    return { ...this.head, revision: this.revision };
+    const { compacted, swept, deletedAt, markedAt, marks } = this.head;
+    return { revision: this.revision, compacted, swept, deletedAt, markedAt, marks };
   }
 
   put(key: Uint8Array, value: Uint8Array, lease: bigint): void {
@@ -114,7 +115,7 @@ export class Writing {
 
   #delete({ key, state: before }: Found, place: Place): void {
     const { rows, head } = this;
-    const state = { create: 0, version: 0, lease: 0n, size: 0, ...place };
+    const state = { revision: place.revision, sub: place.sub, create: 0, version: 0, lease: 0n, size: 0 };
     this.#writeEvent(key, state, NOTHING, before);
     this.#detach(key, before);
     if (this.version >= ATOMIC_VERSION) {

@@ -1,8 +1,9 @@
 /** The checksums of rows in LMDB. They are part of the format on disk. */
 import { crc32 } from 'node:zlib';
-import { briefPart, uint32At } from '../../base/bytes.ts';
+import { briefPart, fnv1a, putUint32, uint32At } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { keys, KINDS } from '../rows.ts';
+import type { Room } from './room.ts';
 
 const SUM_BYTES = 4;
 /** The sum of so many bytes takes as long here as a call to zlib does. */
@@ -21,10 +22,10 @@ export function hasChecksums(identity: Uint8Array | undefined, others: () => rea
 }
 
 /** The value, followed by its checksum. */
-export function sealed(key: Uint8Array, value: Uint8Array): Uint8Array {
-  const out = Buffer.allocUnsafe(value.length + SUM_BYTES);
+export function sealed(key: Uint8Array, value: Uint8Array, room?: Room): Uint8Array {
+  const out = room?.take(value.length + SUM_BYTES) ?? new Uint8Array(value.length + SUM_BYTES);
   out.set(value);
-  out.writeUInt32BE(sumOf(value, value.length, seedOf(key)), value.length);
+  putUint32(out, value.length, sumOf(out, value.length, seedOf(key)));
   return out;
 }
 
@@ -58,10 +59,7 @@ function stepsOfCrc(): Int32Array {
   });
 }
 
-/** FNV-1a of the key. The identity has no seed, so that every version can read which format the file has. */
+/** The identity has no seed, so that every version can read which format the file has. */
 function seedOf(key: Uint8Array): number {
-  if (key[0] === KINDS.identity) return 0;
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ (key[at] as number), 0x01000193);
-  return hash >>> 0;
+  return key[0] === KINDS.identity ? 0 : fnv1a(key) >>> 0;
 }

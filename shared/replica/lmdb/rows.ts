@@ -24,6 +24,7 @@ import { Impatient } from './impatient.ts';
 import { markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace, LMDB_KEY_BYTES_MAX } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
+import { Room } from './room.ts';
 import { removeDraft, Shrinking, STEP_BYTES } from './shrinking.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import { amountOf, marginsOf, neededFor, usageOf } from './usage.ts';
@@ -558,7 +559,8 @@ export class LmdbRows implements Rows {
     this.#owesTransaction = changes.length >= MANY_CHANGES && isShort(this.space, 2);
     const { keyBytes, valueBytes } = this.#snapshots.size === 0 ? NO_CHANGES : amountOf(changes);
     for (const snapshot of this.#snapshots) snapshot.spare -= keyBytes + valueBytes;
-    const stored = this.hasChecksums ? sealed : undefined;
+    const room = new Room();
+    const stored = this.hasChecksums ? (key: Uint8Array, value: Uint8Array) => sealed(key, value, room) : undefined;
     try {
       await this.#live.write(changes, stored);
     } catch (error) {
@@ -568,6 +570,7 @@ export class LmdbRows implements Rows {
       this.#usage = undefined;
     }
     if (this.#shrinking !== undefined) await this.#shrinking.add(changes, stored);
+    room.release();
     this.#keepTail();
   }
 
