@@ -167,7 +167,12 @@ export class LearnerNode {
       (name) => this.#awaited.attend(name),
       () => this.#fetching.wake(),
     );
-    this.stopped = new StoppedLogs(log, this.waiting, (name) => this.ended.has(name));
+    this.stopped = new StoppedLogs(
+      log,
+      this.waiting,
+      (name) => this.ended.has(name),
+      () => this.#wakeStoring(),
+    );
     this.agreement = new Agreement(1, store.checkpointSlots);
     this.acceptors = this.#makeAcceptors(source);
     this.ended = this.#makeEnded();

@@ -25,9 +25,17 @@ export class StoppedLogs {
   readonly #damaged = new Set<string>();
   readonly #withoutPlace = new Set<string>();
   readonly #changed = new Set<string>();
+  /** `takeChanged` has something new. */
+  readonly #onChanged: () => void;
 
   /** Readers that wait for a log are notified when it stops. `isEnded`: a log was ended, and is not in the store. */
-  constructor(log: Log, waiting: Waiting, isEnded: (log: string) => boolean = () => false) {
+  constructor(
+    log: Log,
+    waiting: Waiting,
+    isEnded: (log: string) => boolean = () => false,
+    onChanged = (): void => undefined,
+  ) {
+    this.#onChanged = onChanged;
     this.#log = log;
     this.#waiting = waiting;
     this.#isEnded = isEnded;
@@ -98,6 +106,7 @@ export class StoppedLogs {
     if (halted?.isFull === true) this.#withoutPlace.add(log);
     else this.#withoutPlace.delete(log);
     this.#changed.add(log);
+    this.#onChanged();
   }
 
   /** Returns true if this is a change: the log was not stopped before, or this reason `supersedes` the other. */
