@@ -317,11 +317,11 @@ export class LmdbRows implements Rows {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
         const { key } = row;
         const value = this.#checked(key, row.value);
-        if (last === undefined) this.#requireOrder(() => beginsAt(db, range, key));
+        if (last === undefined) this.#requireEdge(beginsAt, db, range, key);
         last = key;
         yield { key, value };
       }
-      this.#requireOrder(() => endsAt(db, range, last));
+      this.#requireEdge(endsAt, db, range, last);
     } finally {
       rows.return?.();
       transaction.done();
@@ -332,6 +332,11 @@ export class LmdbRows implements Rows {
   /** Throws StoreDamage if misplaced keys hide rows. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */
   #requireOrder(isInOrder: () => boolean): void {
     if (this.#options.isReadOnly !== true && !this.#reading(isInOrder)) this.#throwMisplaced();
+  }
+
+  /** A closure in the loop of a range would cost memory for each row. */
+  #requireEdge<Edge extends unknown[]>(isAt: (...edge: Edge) => boolean, ...edge: Edge): void {
+    this.#requireOrder(() => isAt(...edge));
   }
 
   #next(rows: Iterator<Row>): Row | undefined {
