@@ -2,11 +2,7 @@
 import { compareBytes } from '../base/batch.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
-import {
-  RangeRequest_SortOrder as Order,
-  RangeRequest_SortTarget as Target,
-  ResponseHeader,
-} from '../wire/gen-store/etcd/rpc.ts';
+import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts';
 import type { Counts } from './counts.ts';
 import { Refusal } from './errors.ts';
@@ -19,7 +15,7 @@ const NOTHING = new Uint8Array(0);
 
 /** The header of an answer within another one. */
 export function revisionHeader(revision: number): RangeResponse['header'] {
-  return ResponseHeader.fromPartial({ revision: BigInt(revision) });
+  return { clusterId: 0n, memberId: 0n, revision: BigInt(revision), raftTerm: 0n };
 }
 
 /** The whole answer, in memory. Throws a Refusal for a revision that cannot be read. */
@@ -73,7 +69,7 @@ export function* select(
     } else if (passed <= limit) give(found);
   };
   const isEnough = (): boolean => (known ?? counting) !== undefined && hasAll();
-  const firstPage = counting === undefined || !isCutEarly || limit >= 2 * PAGE ? PAGE : limit + 1;
+  const firstPage = rows.pass === undefined || !isCutEarly || limit >= 2 * PAGE ? PAGE : limit + 1;
   yield* eachKey(rows, now, bounds, revision, visit, isEnough, firstPage);
   if (known !== undefined) count = known;
   else if (counting !== undefined && hasAll()) count = yield* counting;
