@@ -57,9 +57,15 @@ export class Listed {
 
   /** `rows`: those in which the keys were found. */
   encode(rows: ReadableRows): Uint8Array {
-    if (this.#encoded !== undefined) return this.#encoded.subarray(0, this.length);
     const out = briefBytes(this.length);
-    let at = 0;
+    this.write(rows, out, 0);
+    return out;
+  }
+
+  /** The same into a longer message; returns the position after it. */
+  write(rows: ReadableRows, out: Uint8Array, begin: number): number {
+    if (this.#encoded !== undefined) return putPart(out, begin, this.#encoded, 0, this.length);
+    let at = begin;
     for (let next = 0; next < this.count;) {
       const end = this.#endOfRun(next);
       if (end - next >= RUN_MIN)
@@ -76,8 +82,8 @@ export class Listed {
       for (; next < end; next++)
         at = this.#putEvent(out, at, next, rows.get(rowKeys.event(this.#place(next)))) ?? this.#throwMissing(next);
     }
-    if (at !== this.length) throw new Error('the events of a list do not have the sizes that its keys name');
-    return out;
+    if (at !== begin + this.length) throw new Error('the events of a list do not have the sizes that its keys name');
+    return at;
   }
 
   #place(index: number): Place {
@@ -120,7 +126,8 @@ function lengthOf({ create, revision, version, size, lease }: KeyState, keyBytes
 }
 
 function ofNumber(value: number): number {
-  return value === 0 ? 0 : 1 + varintSize(value);
+  if (value < 2 ** 14) return value === 0 ? 0 : value < 2 ** 7 ? 2 : 3;
+  return 1 + varintSize(value);
 }
 
 /** A lease has 64 bits, so its varint is that of its upper 36, after four bytes for the others. */

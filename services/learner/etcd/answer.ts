@@ -2,6 +2,7 @@
  * Encodes answers with lists of keys and values. Each list is measured first, by the rows of its keys. A short answer
  * is then written at once, a long one piece by piece while the client takes it: a message is the sum of its fields.
  */
+import { putPart } from '../../../shared/base/bytes.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Counts } from '../../../shared/kv/counts.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
@@ -34,8 +35,17 @@ const PIECE_KEYS = 2_000;
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1;
 /** The memory for what an answer keeps from measuring. The keys of a longer list are looked for again. */
 const KEPT_BYTES = 4 * 1024 * 1024;
-/** The tags of fields that hold other messages: in `TxnResponse`, `ResponseOp`, `RangeStreamResponse`, and lists. */
-const TAG = { responses: 0x1a, range: 0x0a, deleteRange: 0x1a, txn: 0x22, kvs: 0x12, prevKvs: 0x1a };
+/** The tags of fields of `TxnResponse`, `ResponseOp`, `RangeStreamResponse`, and the answers with lists. */
+const TAG = {
+  responses: 0x1a,
+  range: 0x0a,
+  deleteRange: 0x1a,
+  txn: 0x22,
+  kvs: 0x12,
+  more: 0x18,
+  count: 0x20,
+  prevKvs: 0x1a,
+};
 
 /** Calls `take` for each key of a list, in order. */
 type Walk<Summary = unknown> = (take: (found: Found) => void) => Steps<Summary>;
@@ -49,6 +59,8 @@ interface List {
 
 /** Of an encoded message. */
 type Part = Uint8Array | List;
+
+const NO_LIST: List = { length: 0, pieces: [] };
 
 export interface Deletion {
   readonly request: DeleteRangeRequest;
@@ -91,12 +103,13 @@ export class Answer {
     }
   }
 
-  ofRange(response: RangeResponse): Buffer | LongAnswer {
-    return this.#finish(this.#withList(encoded(RangeResponse, response), response.kvs));
+  /** `header`: from `headerField`. */
+  ofRange(header: Uint8Array, response: RangeResponse): Buffer | LongAnswer {
+    return this.#finish(this.#rangeParts(header, response));
   }
 
   ofDeletion(response: DeleteRangeResponse): Buffer | LongAnswer {
-    return this.#finish(this.#withList(encoded(DeleteRangeResponse, response), response.prevKvs));
+    return this.#finish(this.#deletionParts(response));
   }
 
   ofTxn(response: TxnResponse): Buffer | LongAnswer {
@@ -125,9 +138,15 @@ export class Answer {
     return summary;
   }
 
-  #withList(message: Uint8Array, kvs: readonly KeyValue[]): Part[] {
-    const list = this.#lists.get(kvs);
-    return list === undefined || list.length === 0 ? [message] : [message, list];
+  #rangeParts(header: Uint8Array, { kvs, more, count }: RangeResponse): Part[] {
+    const rest = new ByteWriter(16);
+    if (more) rest.varint(TAG.more).varint(1);
+    if (count > 0n) rest.varint(TAG.count).varint(Number(count));
+    return [header, this.#lists.get(kvs) ?? NO_LIST, rest.done()];
+  }
+
+  #deletionParts(response: DeleteRangeResponse): Part[] {
+    return [encoded(DeleteRangeResponse, response), this.#lists.get(response.prevKvs) ?? NO_LIST];
   }
 
   #txnParts(txn: TxnResponse): Part[] {
@@ -138,12 +157,9 @@ export class Answer {
   #opParts({ response }: ResponseOp): Part[] {
     switch (response?.$case) {
       case 'responseRange':
-        return asField(TAG.range, this.#withList(encoded(RangeResponse, response.value), response.value.kvs));
+        return asField(TAG.range, this.#rangeParts(headerField(response.value.header), response.value));
       case 'responseDeleteRange':
-        return asField(
-          TAG.deleteRange,
-          this.#withList(encoded(DeleteRangeResponse, response.value), response.value.prevKvs),
-        );
+        return asField(TAG.deleteRange, this.#deletionParts(response.value));
       case 'responseTxn':
         return asField(TAG.txn, this.#txnParts(response.value));
       default:
@@ -154,14 +170,12 @@ export class Answer {
   #finish(parts: readonly Part[]): Buffer | LongAnswer {
     const length = lengthOf(parts);
     if (length > MESSAGE_BYTES_MAX) throw new Refusal('request is too large');
-    const pieces = piecesOf(this.#rows, parts);
-    if (length > PIECE_BYTES || this.#keys > PIECE_KEYS) return new LongAnswer(length, pieces);
+    if (length > PIECE_BYTES || this.#keys > PIECE_KEYS) return new LongAnswer(length, piecesOf(this.#rows, parts));
     const whole = Buffer.allocUnsafe(length);
     let at = 0;
-    for (const piece of pieces) {
-      if (piece !== undefined) whole.set(piece, at);
-      at += piece?.length ?? 0;
-    }
+    for (const part of parts)
+      if (!('pieces' in part)) at = putPart(whole, at, part, 0, part.length);
+      else for (const listed of part.pieces) at = listed?.write(this.#rows, whole, at) ?? at;
     return whole;
   }
 }
@@ -182,6 +196,11 @@ export function* streamed(
     if (step.value !== undefined) held = [step.value.encode(rows)];
   }
   return Buffer.concat(asField(TAG.range, [encoded(RangeResponse, { ...step.value, header, kvs: [] }), ...held]));
+}
+
+/** The first field of every answer of a store. */
+export function headerField(header: RangeResponse['header']): Uint8Array {
+  return encoded(RangeResponse, { header, kvs: [], more: false, count: 0n });
 }
 
 function formOf({ keysOnly }: RangeRequest): Form {

@@ -2,7 +2,11 @@
 import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/kv/checks.ts';
 import { isSwept } from '../../../shared/kv/compaction.ts';
 import { readHead } from '../../../shared/kv/head.ts';
+import type { Head } from '../../../shared/kv/head.ts';
 import { hasFilters, isSorted } from '../../../shared/kv/range.ts';
+import type { AnswerRows } from '../../../shared/kv/reading.ts';
+import type { Access } from '../../../shared/kv/rights.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
 import { isReadOnly, readOnlyTxn } from '../../../shared/kv/txn.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -41,12 +45,9 @@ export function kvService(store: ServedStore): ServedService {
   return service(served(DEFINITION), {
     range: (request, call) => {
       checkRange(request);
-      return store.read(call, consistencyOf(request), function* (rows, head, access) {
-        access.read(request.key, request.rangeEnd);
-        const answer = new Answer(rows, store.node.reads.counts);
-        const response = yield* answer.range(head, request);
-        return answer.ofRange({ ...response, header: store.header(BigInt(head.revision)) });
-      });
+      return store.read(call, consistencyOf(request), (rows, head, access) =>
+        readRange(store, request, rows, head, access),
+      );
     },
     rangeStream: (request, stream) => streamRange(store, request, stream),
     put: async (request, call) => {
@@ -78,6 +79,19 @@ export function kvService(store: ServedStore): ServedService {
       return { header: store.header(revision) };
     },
   });
+}
+
+/** Not a closure: the first call of each new generator function takes longer than a get. */
+function* readRange(
+  store: ServedStore,
+  request: RangeRequest,
+  rows: AnswerRows,
+  head: Head,
+  access: Access,
+): Steps<Buffer | LongAnswer> {
+  access.read(request.key, request.rangeEnd);
+  const answer = new Answer(rows, store.node.reads.counts);
+  return answer.ofRange(store.encodedHeader(head.revision), yield* answer.range(head, request));
 }
 
 function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<Buffer | Pieces> {

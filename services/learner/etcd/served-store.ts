@@ -13,6 +13,7 @@ import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { headerField } from './answer.ts';
 import { CatchingUp } from './catching-up.ts';
 import { LeaderCheck } from './leader-check.ts';
 import type { StoreNode } from './node.ts';
@@ -103,6 +104,7 @@ export class ServedStore {
   readonly #catchingUp: CatchingUp;
   /** Calls for whose tokens this learner has caught up. */
   readonly #caughtUp = new WeakSet<Call>();
+  #lastHeader: { revision: number; round: number; identity: Identity; bytes: Uint8Array } | undefined;
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings, ports: ServedPorts) {
     this.node = node;
@@ -123,6 +125,17 @@ export class ServedStore {
       // Clients take 0 for a member without a leader.
       raftTerm: BigInt(Math.max(1, round)),
     };
+  }
+
+  /** The same, as the first field of an answer. */
+  encodedHeader(revision: number): Uint8Array {
+    const { identity } = this;
+    const { round } = this.node.head;
+    const last = this.#lastHeader;
+    if (last?.revision === revision && last.round === round && last.identity === identity) return last.bytes;
+    const bytes = headerField(this.header(BigInt(revision)));
+    this.#lastHeader = { revision, round, identity, bytes };
+    return bytes;
   }
 
   /** Changes something as the caller. */
