@@ -88,6 +88,7 @@ class Stopwatch<Request> {
     now: number,
   ): void {
     const timed = this.#timed;
+    if (timed.length === 0) return;
     const bit = 1 << member;
     const match = timed.findLastIndex(({ request }) => answers(request));
     // A member that answers other requests works through a queue, so the wait so far counts. One that answers a later

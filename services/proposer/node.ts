@@ -29,6 +29,7 @@ import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
 import { OwnSessions } from './own-sessions.ts';
+import { Thrift } from './thrift.ts';
 
 export interface ProposerNodeOptions {
   readonly self: Owner;
@@ -86,6 +87,7 @@ export class ProposerNode {
   readonly #timing: Timing;
   readonly #delays: Delays;
   readonly #ticker: Ticker;
+  #thrift: Thrift;
   /** What is to be done when the machine has taken each new configuration. */
   readonly #onConfigured: (() => void)[] = [];
   /** What the machine adds to its time limits. */
@@ -105,6 +107,7 @@ export class ProposerNode {
     this.#inbox = this.#makeInbox();
     this.#delays = new Delays(timing, machine.silenceMsMin);
     this.#ticker = new Ticker(clock, Math.min(TICK_MS, heartbeatMs), heartbeatMs, () => this.#tick());
+    this.#thrift = this.#makeThrift();
     this.history = new History(options.history);
     this.intake = new Intake({ clock, post: this.post.bind(this), stoppedBecause, proposalsMax });
     this.ownSessions = new OwnSessions({ intake: this.intake, clock, soon: ports.soon, newId, openMs });
@@ -116,9 +119,10 @@ export class ProposerNode {
 
   post(event: ProposerEvent): void {
     const { clock } = this.#ports;
-    if (event.kind === 'acceptor')
+    if (event.kind === 'acceptor') {
       this.#delays.fromAcceptor(event.from, event.message, this.machine.quorum, clock.now());
-    else if (event.kind === 'peer') this.#delays.fromPeer(event.from, event.message, clock.now());
+      this.#thrift.heard(event.from, event.message);
+    } else if (event.kind === 'peer') this.#delays.fromPeer(event.from, event.message, clock.now());
     else if (event.kind === 'finish' && !this.#takesGapFill()) return;
     this.#inbox.post(event);
   }
@@ -126,6 +130,11 @@ export class ProposerNode {
   /** Calls back once when the present turn ends, so that its answers can leave together. */
   afterTurn(callback: () => void): void {
     this.#afterTurn.push(callback);
+  }
+
+  /** Calls back after a moment in which answers gather that nobody waits for. */
+  later(callback: () => void): void {
+    this.#ports.clock.after(this.#timing.heartbeatMs / 2, callback);
   }
 
   /**
@@ -136,6 +145,8 @@ export class ProposerNode {
   reconfigure(quorum: QuorumSystem, connect: () => void): void {
     this.#onConfigured.push(() => {
       this.#delays.forgetAcceptors();
+      this.#thrift.stop();
+      this.#thrift = this.#makeThrift();
       connect();
     });
     this.#inbox.post({ kind: 'configured', quorum });
@@ -152,6 +163,7 @@ export class ProposerNode {
 
   stop(): void {
     this.#ticker.stop();
+    this.#thrift.stop();
     this.#inbox.stop();
   }
 
@@ -191,6 +203,12 @@ export class ProposerNode {
     return true;
   }
 
+  #makeThrift(): Thrift {
+    const { clock, toAcceptor: send, onTurnEnd: flush, trace } = this.#ports;
+    const isTraced = (): boolean => trace?.tracer.isOn === true;
+    return new Thrift(this.machine.quorum, { clock, timing: this.#timing, send, flush, isTraced });
+  }
+
   #makeInbox(): Inbox<ProposerEvent, ProposerEffect> {
     const { clock, random, soon, trace, onTurnEnd, onFatal } = this.#ports;
     const machine = trace === undefined ? this.machine : traced(this.machine, trace);
@@ -204,17 +222,19 @@ export class ProposerNode {
         this.#inbox.handleNow({ kind: 'turn' });
         onTurnEnd();
         if (this.machine.needsTick) this.#ticker.wake();
-        for (const callback of this.#afterTurn.splice(0)) callback();
+        if (this.#afterTurn.length > 0) for (const callback of this.#afterTurn.splice(0)) callback();
       },
     );
   }
 
   #perform(effect: ProposerEffect): void {
     switch (effect.kind) {
-      case 'to-acceptor':
-        if (effect.to === undefined) this.#delays.toAcceptors(effect.message, this.#ports.clock.now());
-        this.#ports.toAcceptor(effect.to, effect.message);
+      case 'to-acceptor': {
+        const now = this.#ports.clock.now();
+        if (effect.to === undefined) this.#delays.toAcceptors(effect.message, now);
+        this.#thrift.send(effect.to, effect.message, now);
         return;
+      }
       case 'to-peer':
         this.#delays.toPeer(effect.to, effect.message, this.#ports.clock.now());
         this.#ports.toPeer(effect.to, effect.message);

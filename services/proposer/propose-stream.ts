@@ -65,7 +65,10 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   #state: State = { kind: 'new' };
   /** As the hello names it. */
   #log = '';
-  /** Of this turn. */
+  /** A learner waits for the votes, and needs the slots only if those do not come. So it is not woken for each. */
+  #isLearner = false;
+  #isFlushDue = false;
+  /** Not sent yet. */
   #answers: Answered[] = [];
   #progress: WireProgress[] = [];
   /** The client has been told that some progress is missing. */
@@ -128,6 +131,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         : copyOf(message.hello.client);
     const { log, client = clientIdOf(key), session } = hello;
     this.#log = log;
+    this.#isLearner = hello.header.role === 'learner';
     if (session !== undefined) return this.#welcome({ log, client, session }, key);
     this.#state = { kind: 'opening', held: [] };
     new Propose(this.#node, this.#ports).open(log, client, this.#stream, timeoutMs, 'multi').then(
@@ -212,7 +216,8 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   }
 
   #onAnswer(sequence: number, count: number, whole: Answer): void {
-    this.#flushLater();
+    if (!this.#isLearner || whole.kind === 'refused' || whole.rest !== undefined) this.#flushAfterTurn();
+    else if (this.#answers.length === 0) this.#node.later(this.#flush);
     this.#unanswered -= count;
     eachRange(whole, count, (answer, at, length) => {
       this.#answers.push({ sequence: sequence + at, count: length, answer });
@@ -224,18 +229,20 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     const isBehind = this.#stream.unsentBytes > PROGRESS_BYTES_MAX;
     if (isBehind && this.#saysUntold) return;
     this.#saysUntold ||= isBehind;
-    this.#flushLater();
+    this.#flushAfterTurn();
     this.#progress.push(
       isBehind ? writeProgress({ kind: 'untold' }, acceptorAt) : writeProgress(progress, acceptorAt, sequence),
     );
   }
 
-  #flushLater(): void {
-    if (this.#answers.length === 0 && this.#progress.length === 0) this.#node.afterTurn(this.#flush);
+  #flushAfterTurn(): void {
+    if (!this.#isFlushDue) this.#node.afterTurn(this.#flush);
+    this.#isFlushDue = true;
   }
 
   readonly #flush = (): void => {
-    if (this.#state.kind !== 'closed')
+    this.#isFlushDue = false;
+    if (this.#state.kind !== 'closed' && this.#answers.length + this.#progress.length > 0)
       this.#send({ ...rangesOf(this.#answers, this.#ports.addressOf), progress: this.#progress });
     this.#answers = [];
     this.#progress = [];

@@ -77,7 +77,7 @@ export class Window<T extends Item> {
     lane.bytes -= bytes;
     lane.progressAt = this.#now();
     this.#charge(lane, lane.started === 0 ? 0 : Math.min(lane.charge, LOG_COST + lane.bytes));
-    this.#serve(lane);
+    if (this.#waiting > 0) this.#serve(lane);
   }
 
   /** Takes out the waiting items that meet the condition. */
@@ -94,11 +94,14 @@ export class Window<T extends Item> {
 
   /**
    * A log without an answer for so long is stuck, and what it has started is no longer in the streams. Others take its
-   * part.
+   * part. Idle logs are forgotten here, and not between two of their items.
    */
   forgiveAfter(ms: number): void {
     const now = this.#now();
-    for (const lane of this.#lanes.values()) if (now - lane.progressAt >= ms) this.#charge(lane, 0);
+    for (const lane of this.#lanes.values()) {
+      if (now - lane.progressAt >= ms) this.#charge(lane, 0);
+      if (lane.waiting.length === 0 && lane.started === 0) this.#lanes.delete(lane.log);
+    }
     this.#serveReady();
   }
 
@@ -121,7 +124,6 @@ export class Window<T extends Item> {
   #review(lane: Lane<T>): void {
     if (lane.waiting.length > 0 && lane.bytes < LOG_BYTES_MAX) this.#ready.add(lane);
     else this.#ready.delete(lane);
-    if (lane.waiting.length === 0 && lane.started === 0) this.#lanes.delete(lane.log);
   }
 
   #beginUpTo(lane: Lane<T>, bytes: number): void {

@@ -75,11 +75,11 @@ export class Election {
     return this.#peers.get(proposer)?.led.get(log);
   }
 
-  /** The peers that say that they lead the log, each with its ballot. */
-  *claimsOf(log: string): Iterable<[number, Ballot]> {
+  /** Tells a leader of the peers that say that they lead its log. */
+  tellClaims(leader: { readonly log: string; onClaim(peer: number, ballot: Ballot): void }): void {
     for (const { id, led } of this.#peers.values()) {
-      const ballot = led.get(log);
-      if (ballot !== undefined) yield [id, ballot];
+      const ballot = led.get(leader.log);
+      if (ballot !== undefined) leader.onClaim(id, ballot);
     }
   }
 

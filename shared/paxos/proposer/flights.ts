@@ -181,6 +181,11 @@ export class LeaderFlights {
     return this.isEmpty ? 0 : this.#ctx.now - this.#progressAt;
   }
 
+  /** For how long nothing was in flight. Milliseconds. */
+  get restMs(): number {
+    return this.isEmpty ? this.#ctx.now - this.#progressAt : 0;
+  }
+
   /** The memory of the proposals in flight that nobody waits for any more. The batch has a copy of each entry. */
   get abandonedBytes(): number {
     const abandoned = this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));

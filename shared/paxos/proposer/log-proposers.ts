@@ -24,6 +24,8 @@ export class LogProposers {
    */
   readonly #tables = new Map<LogProposer, number>();
   #tableBytes = 0;
+  /** The log that was used last: its table needs no new place. */
+  #lastUsed = '';
   #noteAt = 0;
 
   constructor(ctx: Context, election: Election) {
@@ -82,11 +84,11 @@ export class LogProposers {
 
   /** Ends a turn: acts on every leader to which something happened in it. */
   endTurn(act: (leader: LogProposer) => void): void {
+    if (this.#touched.size === 0) return;
     for (const leader of this.#touched) {
       act(leader);
       // A claim may also have come before this one was elected.
-      if (leader.isLeading)
-        for (const [peer, ballot] of this.#election.claimsOf(leader.log)) leader.onClaim(peer, ballot);
+      if (leader.isLeading) this.#election.tellClaims(leader);
       // A tick in this turn may have found it at rest.
       if (leader.needsTick) this.#active.add(leader);
       this.#state(leader);
@@ -99,7 +101,8 @@ export class LogProposers {
   #measure(leader: LogProposer): void {
     const { tableBytes } = leader;
     this.#tableBytes += tableBytes - (this.#tables.get(leader) ?? 0);
-    this.#tables.delete(leader);
+    if (tableBytes === 0 || leader.log !== this.#lastUsed) this.#tables.delete(leader);
+    this.#lastUsed = leader.log;
     if (tableBytes > 0) this.#tables.set(leader, tableBytes);
   }
 
@@ -108,6 +111,7 @@ export class LogProposers {
    * the busy ones.
    */
   fitTables(bytesMax: number): void {
+    if (this.#tableBytes <= bytesMax) return;
     for (const leader of this.#tables.keys()) {
       if (this.#tableBytes <= bytesMax) return;
       if (!leader.isBusy) this.#forgetTable(leader);

@@ -433,8 +433,8 @@ export class Phase2 {
       return 0;
     }
     for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
-    // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
-    if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();
+    // Acceptors drop chosen values from memory once they hear of the watermark. In a busy log, the next Accept carries it.
+    if (this.#told < this.watermark && this.#flights.restMs >= options.heartbeatMs / 5) this.tellWatermark();
     if (this.#gapFill !== undefined && now - this.#gapFill.since >= 2 * options.timeoutMs) this.#endGapFill();
     return abandonedBytes;
   }

@@ -174,3 +174,24 @@ test('a stream is not read while its client does not read', async () => {
   wire.onDrain?.();
   expect(wire.isPaused).toBe(false);
 });
+
+test('a learner is told of chosen commands later and together, and of a refusal at once', () => {
+  const { intake } = rig();
+  const [afterTurn, later]: [(() => void)[], (() => void)[]] = [[], []];
+  const node = { intake, afterTurn: afterTurn.push.bind(afterTurn), later: later.push.bind(later) };
+  const expected = { cluster: 'test', configuration: 'ab'.repeat(8) };
+  const header = writeHeader({ ...expected, role: 'learner', id: 3, incarnation: 'cd'.repeat(8) });
+  const wire = new MemoryStream<ProposeStreamResponse, ProposeStreamRequest>();
+  const stream = new ProposeStream(node as never, { expected, leaderOf: () => undefined } as never, wire);
+  const list = { acknowledged: 0, payloads: [Uint8Array.of(1)], retry: false, progress: false };
+  void stream.onMessage({
+    hello: { header, log: machineLog('counters'), protocol: 0, client: new Uint8Array(32), session: 0 },
+    proposals: [1, 2, 3].map((firstSequence) => ({ ...list, firstSequence })),
+  });
+  for (const token of [1, 2]) intake.settle(token, { ...CHOSEN, slot: token });
+  expect([afterTurn.length, later.length]).toEqual([0, 1]);
+  later[0]?.();
+  intake.settle(3, FULL);
+  afterTurn[0]?.();
+  expect(wire.received.slice(1)).toMatchObject([{ chosen: [{ count: 2 }] }, { refused: [{ firstSequence: 3 }] }]);
+});
