@@ -266,8 +266,7 @@ export class Membership {
       (error: unknown) => {
         // It runs, and has no part in this configuration (R17): it is a standby, which says so itself, or has deleted a closed journal.
         const level = error instanceof SynodError && error.code === 'NOT_FOUND' ? 'info' : 'warn';
-        // grpc-js ends its text with the heading of a note that is empty.
-        this.#noteFailure(to, messageOf(error).replace(/\. Resolution note: $/, ''), level);
+        this.#noteFailure(to, messageOf(error), level);
       },
     );
     this.#asking.add(asking);

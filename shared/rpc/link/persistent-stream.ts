@@ -31,7 +31,7 @@ export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
    * nobody listens there, which is proof that the process is gone; anything else may be the network.
    */
   readonly onDown: (reason: SynodError, refused: boolean) => void;
-  /** A message came. Copy what is kept for long: raw bytes are views of larger frames. */
+  /** A message came. Copy what is kept for long: raw bytes are views of larger buffers. */
   readonly onMessage: (message: Res) => void;
   /** The queue is full: the stream is closed and opened again, because a peer that is this far behind must be told anew. */
   readonly onOverflow?: (queuedBytes: number) => void;

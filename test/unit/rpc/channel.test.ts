@@ -6,8 +6,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { constants, createServer as createHttp2Server } from 'node:http2';
 import type { OutgoingHttpHeaders, ServerHttp2Stream, Settings } from 'node:http2';
-import { createServer } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import { createServer, Socket } from 'node:net';
+import type { AddressInfo, Server } from 'node:net';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Channel } from '../../../shared/rpc/link/channel.ts';
 import type { ChannelOptions } from '../../../shared/rpc/link/channel.ts';
@@ -157,6 +157,15 @@ test('a refused connection to the port for members names that port', async () =>
     message: `nobody answers at ${channel.address}: the connection is refused (with TLS, members call it at ${address})`,
     refused: true,
   });
+});
+
+test('a channel for loopback sends nothing to another machine', async () => {
+  const channel = await channelTo(answering(echo), { isLoopbackOnly: true });
+  jest
+    .spyOn(Socket.prototype as unknown as { _getpeername: () => object }, '_getpeername')
+    .mockReturnValue({ address: '192.0.2.1' });
+  const message = expect.stringContaining('192.0.2.1 is beyond loopback');
+  await expect(ask(channel)).rejects.toMatchObject({ outcome: 'none', message });
 });
 
 test('a call whose deadline passes before there is a connection has had no effect', async () => {
