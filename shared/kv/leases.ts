@@ -163,7 +163,7 @@ export function* renew(rows: WritableRows, clock: Clock, renewals: Renewals, pac
     const key = keyAt(ids, at);
     const last = renewals.lastOf(key);
     const lease = last ?? (renewals.hasRoom ? leaseOf(rows, ids.getBigInt64(at)) : undefined);
-    if (lease !== undefined) renewals.add(key, lease.ttl, Math.max(lease.deadline, clock.deadlineIn(lease.ttl)));
+    if (lease !== undefined) renewals.add(key, lease.ttl, Math.max(lease.deadline, clock.deadlineIn(lease.ttl)), last);
     const ttl = lease?.ttl ?? (renewals.hasRoom ? 0 : renewInRow(rows, clock, ids.getBigInt64(at)));
     putNumber(seconds, at, ttl);
     if (last === undefined && at % (PAGE * ID_BYTES) === 0 && at > 0) yield;

@@ -10,6 +10,7 @@
  * and the entries in them that still count are appended again.
  */
 import { putNumber } from '../base/bytes.ts';
+import { Fifo } from '../base/fifo.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { Cache, ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { KIND } from './rows.ts';
@@ -25,7 +26,7 @@ const ENTRY_BYTES = ID_BYTES + 16;
 const ROW_ENTRIES = 128;
 /** The queue is shortened while it has more than so many entries for each lease in it. */
 const ENTRIES_PER_LEASE = 3;
-/** The index takes about 150 bytes for each lease (R14). Further leases are renewed in their own rows. */
+/** The index takes about 200 bytes for each lease (R14). Further leases are renewed in their own rows. */
 const LEASES_MAX = 200_000;
 /** Rows between two pauses. */
 const PAUSE_ROWS = 16;
@@ -36,19 +37,52 @@ const ENDS = Uint8Array.of(KIND.renewals);
 export type LeaseKey = string;
 
 export interface Renewal {
+  readonly key: LeaseKey;
   readonly ttl: number;
   deadline: number;
-  /** The number of the row that has it. */
+  /** The number of the row that has its last entry; −1 once the lease has ended. */
   row: number;
 }
 
 class Index {
   readonly last = new Map<LeaseKey, Renewal>();
+  /** Whose entries the rows have, and the next one. */
+  readonly rows = new Fifo<readonly Renewal[]>();
+  filling: Renewal[] = [];
   entries = 0;
-  first = 0;
-  next = 0;
+  /** The number of the next row. */
+  next: number;
   /** A command has changed it, and not yet the rows. That command may be given up, and begun again. */
   isAhead = false;
+
+  constructor(next: number) {
+    this.next = next;
+  }
+
+  get first(): number {
+    return this.next - this.rows.length;
+  }
+
+  get isLong(): boolean {
+    return this.entries > ENTRIES_PER_LEASE * this.last.size;
+  }
+
+  /** An entry of the next row. `last`: the one before it of this lease. */
+  note(key: LeaseKey, ttl: number, deadline: number, last = this.last.get(key)): void {
+    const renewal = last ?? { key, ttl, deadline, row: -1 };
+    renewal.deadline = deadline;
+    renewal.row = ttl === 0 ? -1 : this.next;
+    if (ttl === 0) this.last.delete(key);
+    else if (last === undefined) this.last.set(key, renewal);
+    this.filling.push(renewal);
+    this.entries++;
+  }
+
+  endRow(): void {
+    this.rows.push(this.filling);
+    this.filling = [];
+    this.next++;
+  }
 }
 
 /** When a lease is over. */
@@ -67,9 +101,8 @@ export class Renewals {
   readonly #rows: WritableRows;
   readonly #cache: Cache;
   #index: Index | undefined;
-  /** The next row, once it has an entry. */
+  /** The bytes of the next row. */
   #row: DataView | undefined;
-  #rowEntries = 0;
   #added = 0;
 
   /** `rows`: their work must not be counted, because it is more at a learner that has to read the index. */
@@ -99,21 +132,31 @@ export class Renewals {
     return this.#opened.last.size < LEASES_MAX;
   }
 
-  add(key: LeaseKey, ttl: number, deadline: number): void {
+  /** `last`: what `lastOf` says. */
+  add(key: LeaseKey, ttl: number, deadline: number, last: Renewal | undefined): void {
+    const index = this.#opened;
+    const row = (this.#row ??= new DataView(new ArrayBuffer(ROW_ENTRIES * ENTRY_BYTES)));
+    const at = index.filling.length * ENTRY_BYTES;
+    for (let i = 0; i < key.length; i++) row.setUint16(at + 2 * i, key.charCodeAt(i));
+    row.setFloat64(at + ID_BYTES, ttl);
+    row.setFloat64(at + ID_BYTES + 8, deadline);
+    index.isAhead = true;
+    index.note(key, ttl, deadline, last);
     this.#added++;
-    this.#append(key, ttl, deadline);
+    if (index.filling.length === ROW_ENTRIES) this.#writeRow(index);
   }
 
   /** The lease has ended, and another one may get its id. */
   remove(key: LeaseKey): void {
-    if (this.#opened.last.has(key)) this.add(key, 0, 0);
+    const last = this.lastOf(key);
+    if (last !== undefined) this.add(key, 0, 0, last);
   }
 
   *close(): Steps<void> {
     const index = this.#index;
     if (index?.isAhead === true) {
       // Faster than it has grown, and not all at once.
-      for (let left = (ENTRIES_PER_LEASE + 1) * this.#added; left > 0 && isLong(index);) {
+      for (let left = (ENTRIES_PER_LEASE + 1) * this.#added; left > 0 && index.isLong;) {
         left -= this.#dropFirst(index);
         if (index.first % PAUSE_ROWS === 0) yield;
       }
@@ -129,38 +172,22 @@ export class Renewals {
     return this.#index as Index;
   }
 
-  #append(key: LeaseKey, ttl: number, deadline: number): void {
-    const index = this.#opened;
-    const row = (this.#row ??= new DataView(new ArrayBuffer(ROW_ENTRIES * ENTRY_BYTES)));
-    const at = this.#rowEntries++ * ENTRY_BYTES;
-    for (let i = 0; i < key.length; i++) row.setUint16(at + 2 * i, key.charCodeAt(i));
-    row.setFloat64(at + ID_BYTES, ttl);
-    row.setFloat64(at + ID_BYTES + 8, deadline);
-    index.isAhead = true;
-    note(index, key, ttl, deadline);
-    if (this.#rowEntries === ROW_ENTRIES) this.#writeRow(index);
-  }
-
   #writeRow(index: Index): void {
     if (this.#row === undefined) return;
-    this.#rows.set(rowKey(index.next++), new Uint8Array(this.#row.buffer, 0, this.#rowEntries * ENTRY_BYTES));
+    this.#rows.set(rowKey(index.next), new Uint8Array(this.#row.buffer, 0, index.filling.length * ENTRY_BYTES));
     this.#row = undefined;
-    this.#rowEntries = 0;
+    index.endRow();
   }
 
   /** Returns how many entries the row had. */
   #dropFirst(index: Index): number {
-    if (index.first === index.next) this.#writeRow(index);
-    const number = index.first++;
-    const row = rowOf(this.#rows, number);
-    this.#rows.delete(rowKey(number));
-    for (let at = 0; at < row.byteLength; at += ENTRY_BYTES) {
-      const key = keyAt(row, at);
-      const last = index.last.get(key);
-      if (last?.row === number) this.#append(key, last.ttl, last.deadline);
-    }
-    index.entries -= row.byteLength / ENTRY_BYTES;
-    return row.byteLength / ENTRY_BYTES;
+    if (index.rows.length === 0) this.#writeRow(index);
+    const { first } = index;
+    const renewals = index.rows.shift() ?? [];
+    this.#rows.delete(rowKey(first));
+    for (const each of renewals) if (each.row === first) this.add(each.key, each.ttl, each.deadline, each);
+    index.entries -= renewals.length;
+    return renewals.length;
   }
 }
 
@@ -183,30 +210,17 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-function isLong({ entries, last }: Index): boolean {
-  return entries > ENTRIES_PER_LEASE * last.size;
-}
-
-/** An entry of the next row. */
-function note(index: Index, key: LeaseKey, ttl: number, deadline: number): void {
-  index.entries++;
-  const last = index.last.get(key);
-  if (ttl === 0) index.last.delete(key);
-  else if (last === undefined) index.last.set(key, { ttl, deadline, row: index.next });
-  else {
-    last.deadline = deadline;
-    last.row = index.next;
-  }
-}
-
 function* readIndex(rows: ReadableRows): Steps<Index> {
   const { first, next } = endsOf(rows);
-  const index = new Index();
-  for (index.next = index.first = first; index.next < next; index.next++) {
-    const row = rowOf(rows, index.next);
-    for (let at = 0; at < row.byteLength; at += ENTRY_BYTES)
-      note(index, keyAt(row, at), row.getFloat64(at + ID_BYTES), row.getFloat64(at + ID_BYTES + 8));
-    if ((index.next - first) % PAUSE_ROWS === PAUSE_ROWS - 1) yield;
+  const index = new Index(first);
+  while (index.next < next) {
+    const bytes = rows.get(rowKey(index.next));
+    if (bytes === undefined) throw new Error(`the queue of renewals lacks its row ${index.next}`);
+    const row = viewOf(bytes);
+    for (let at = 0; at < bytes.length; at += ENTRY_BYTES)
+      index.note(keyAt(row, at), row.getFloat64(at + ID_BYTES), row.getFloat64(at + ID_BYTES + 8));
+    index.endRow();
+    if (index.rows.length % PAUSE_ROWS === 0) yield;
   }
   return index;
 }
@@ -216,12 +230,6 @@ function endsOf(rows: ReadableRows): { readonly first: number; readonly next: nu
   if (row === undefined) return { first: 0, next: 0 };
   const from = new ByteReader(row, 'the queue of renewals');
   return { first: from.varint(), next: from.varint() };
-}
-
-function rowOf(rows: ReadableRows, number: number): DataView {
-  const row = rows.get(rowKey(number));
-  if (row === undefined) throw new Error(`the queue of renewals lacks its row ${number}`);
-  return viewOf(row);
 }
 
 function rowKey(number: number): Uint8Array {
