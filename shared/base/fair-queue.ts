@@ -11,23 +11,22 @@ export class FairQueue<T> {
   }
 
   push(client: string | undefined, item: T): void {
-    const own = this.#byClient.get(client) ?? new Fifo<T>();
+    let own = this.#byClient.get(client);
+    if (own === undefined) this.#byClient.set(client, (own = new Fifo<T>()));
     own.push(item);
-    this.#byClient.set(client, own);
     this.#length++;
   }
 
   /** The next item, which stays in the queue. */
   peek(): T | undefined {
-    const [own] = this.#byClient.values();
-    return own?.peek();
+    return this.#byClient.values().next().value?.peek();
   }
 
   /** Takes that item. Its client goes to the end of the line. */
   shift(): T | undefined {
-    const [first] = this.#byClient;
-    if (first === undefined) return undefined;
-    const [client, own] = first;
+    if (this.#length === 0) return undefined;
+    const client = this.#byClient.keys().next().value;
+    const own = this.#byClient.get(client) as Fifo<T>;
     this.#byClient.delete(client);
     if (own.length > 1) this.#byClient.set(client, own);
     this.#length--;

@@ -54,6 +54,7 @@ const REQUESTS_TAG = 0x2a;
 
 interface Pending {
   readonly sender: Sender;
+  readonly source: string;
   readonly bytes: Uint8Array;
   /** The room that it takes in a command. */
   readonly weight: number;
@@ -102,7 +103,7 @@ class Queue {
   }
 
   push(pending: Pending): void {
-    this.#waiting.push(pending.sender.source, pending);
+    this.#waiting.push(pending.source, pending);
     this.#weight += pending.weight;
   }
 
@@ -144,7 +145,7 @@ export class Batcher {
     const weight = Math.max(bytes.length, Math.max(1, opsIn(whole)) * OP_BYTES);
     const queue = request?.$case === 'leaseKeepAlive' || request?.$case === 'renew' ? this.#renewals : this.#others;
     return new Promise((resolve, reject) => {
-      queue.push({ sender, bytes, weight, isCleanUp: isCleanUp(request), resolve, reject });
+      queue.push({ sender, source: sender.source, bytes, weight, isCleanUp: isCleanUp(request), resolve, reject });
       this.#flushWhenDue(queue);
     });
   }
@@ -192,7 +193,8 @@ export class Batcher {
     try {
       const results = await this.#execute(batch, budgetOf(batch, isCostly));
       const putOff: Pending[] = [];
-      for (const [at, each] of batch.entries()) {
+      for (let at = 0; at < batch.length; at++) {
+        const each = batch[at] as Pending;
         const result = results[at] as Result;
         if (result.error === '') each.resolve(result);
         // The first request of a costly command has no budget, so each such command makes progress, and its refusal is
@@ -212,7 +214,8 @@ export class Batcher {
 
   async #execute(batch: readonly Pending[], budget: Budget | undefined, given?: Advance): Promise<readonly Result[]> {
     const { clock, execute, time, round, version, markAbove } = this.#ports;
-    const { clock: from, elapsedMs, until } = { ...time.advance(clock.now()), ...given };
+    const measured = time.advance(clock.now());
+    const { clock: from, elapsedMs } = given ?? measured;
     const head = encoded(Command, {
       version: version(),
       clock: BigInt(from),
@@ -223,7 +226,7 @@ export class Batcher {
       markAbove,
     });
     const { results, clock: now } = Outcome.decode(await execute(join(head, batch)));
-    if (now > 0n) time.moved(Number(now), until);
+    if (now > 0n) time.moved(Number(now), measured.until);
     return results;
   }
 }
@@ -251,8 +254,8 @@ function isTooLarge(request: Request): boolean {
 function budgetOf(batch: readonly Pending[], costly: boolean): Budget {
   if (costly) return { spare: COSTLY_SPARE, callers: [], costly };
   const numbers = new Map<string, number>();
-  for (const { sender } of batch) if (!numbers.has(sender.source)) numbers.set(sender.source, numbers.size);
-  const callers = numbers.size === 1 ? [] : batch.map(({ sender }) => numbers.get(sender.source) ?? 0);
+  for (const { source } of batch) if (!numbers.has(source)) numbers.set(source, numbers.size);
+  const callers = numbers.size === 1 ? [] : batch.map(({ source }) => numbers.get(source) ?? 0);
   return { spare: Math.floor(SPARE / numbers.size), callers, costly };
 }
 

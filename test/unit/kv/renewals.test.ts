@@ -2,12 +2,12 @@
  * Goal: renewals in bulk keep leases exactly as long as single ones, in rows of bounded size, and what a learner has in
  * memory decides nothing. Method: stores in memory that get the same commands, with and without their cache.
  */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { KEEP_ALIVE } from '../../../services/learner/etcd/keep-alive.ts';
 import { numberAt } from '../../../shared/base/bytes.ts';
 import { leaseOf } from '../../../shared/kv/leases.ts';
 import { store as machine } from '../../../shared/kv/machine.ts';
-import { deadlines, ID_BYTES, packIds } from '../../../shared/kv/renewals.ts';
+import { deadlines, ID_BYTES, packIds, Renewals } from '../../../shared/kv/renewals.ts';
 import { KIND, rowKeys } from '../../../shared/kv/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import type { Cache } from '../../../shared/machine/state-machine.ts';
@@ -77,6 +77,19 @@ test.each(['at its end', 'in a pause'])(
     expect(rows.equals(store.rows)).toBe(true);
   },
 );
+
+test('while the queue is full, other leases are renewed in their rows', () => {
+  const store = new TestStore();
+  store.grant(1, 5);
+  store.advance(1_000);
+  const hasRoom = jest.spyOn(Renewals.prototype, 'hasRoom', 'get').mockReturnValue(false);
+  const before = leaseOf(store.rows, 1n)!.deadline;
+  store.advance(1_000);
+  const results = store.apply({ requests: [of('renew', packIds([1n, 2n]))] });
+  hasRoom.mockRestore();
+  expect([results.flatMap(ttlsIn), store.rows.count(KIND.renewals)]).toEqual([[5, 0], 0]);
+  expect(leaseOf(store.rows, 1n)!.deadline).toBeGreaterThan(before);
+});
 
 test('the queue has no entries once its leases have ended', () => {
   const store = new TestStore();
