@@ -12,7 +12,16 @@ import type { JournalOptions } from './options.ts';
 import { HEADER, recordBytes, SECTOR, writeRecord } from './record.ts';
 import { roomIn, spareBytes } from './options.ts';
 import type { Blank, Segment, Tail } from './segment.ts';
-import { beginSegment, closedError, discard, dropSegment, indexRecord, MARK_RESERVE, prepareBlank } from './segment.ts';
+import {
+  beginSegment,
+  closedError,
+  discard,
+  dropSegment,
+  indexRecord,
+  MARK_RESERVE,
+  prepareBlank,
+  temporaryName,
+} from './segment.ts';
 
 /** The next segment, preallocated while the current one fills up. */
 type Spare =
@@ -50,6 +59,11 @@ export class SegmentedJournal implements Journal {
   readonly #segments: Segment[];
   #life: Life = 'open';
   #spare: Spare = { kind: 'none' };
+  /**
+   * The name of a trimmed segment's file, which the spare after this one overwrites. New blocks and pages would cost
+   * the system more than all other work on large values.
+   */
+  #reusable: string | undefined;
   #pumping: Promise<void> | undefined;
   #trimming: Promise<void> = Promise.resolve();
   /** Resolves when the file for the next segment is made, or cannot be. */
@@ -114,7 +128,7 @@ export class SegmentedJournal implements Journal {
   get bytes(): number {
     const { kind } = this.#spare;
     const spare = kind === 'ready' || kind === 'preparing' || kind === 'beginning';
-    return this.#used() + (spare ? this.#options.segmentBytes : 0);
+    return this.#used() + (Number(spare) + Number(this.#reusable !== undefined)) * this.#options.segmentBytes;
   }
 
   get wantsTrim(): boolean {
@@ -228,6 +242,7 @@ export class SegmentedJournal implements Journal {
     const spare = this.#spare;
     this.#spare = { kind: 'none' };
     if (spare.kind === 'ready') await discard(this.#disk, spare.blank);
+    if (this.#reusable !== undefined) await discard(this.#disk, { name: this.#reusable });
     for (const segment of this.#segments) await dropSegment(segment);
   }
 
@@ -462,7 +477,9 @@ export class SegmentedJournal implements Journal {
   async #prepare(): Promise<void> {
     try {
       const size = spareBytes(this.#options, this.#headBytes);
-      const blank = await prepareBlank(this.#disk, this.#current().number + 1, size, this.#seed);
+      const name = this.#reusable;
+      this.#reusable = undefined;
+      const blank = await prepareBlank(this.#disk, this.#current().number + 1, size, this.#seed, name);
       this.#spare = { kind: 'ready', blank };
       if (this.#queue.length > 0 || this.#headWanted) this.#kick();
     } catch (error) {
@@ -487,16 +504,38 @@ export class SegmentedJournal implements Journal {
     await this.#record();
     for (const segment of this.#segments.splice(0, keep)) {
       try {
-        await this.#disk.remove(segment.name);
-        // One at a time, so that a crash leaves no gap in the middle.
-        await this.#disk.syncFolder();
-        await dropSegment(segment);
+        await this.#retire(segment);
       } catch (error) {
         this.#fail(error);
         throw error;
       }
     }
     this.seekRoom();
+  }
+
+  /** Deletes a trimmed segment, or keeps its file for reuse while space is plenty and nobody reads it. */
+  async #retire(segment: Segment): Promise<void> {
+    const { segmentBytes, bytesMax } = this.#options;
+    const isPlenty = this.lack === undefined && this.bytes + segmentBytes <= bytesMax / 2;
+    const mayStay = isPlenty && this.#reusable === undefined && segment.readers === 0 && segment.size === segmentBytes;
+    const name = temporaryName(segment.number);
+    const stays = mayStay && (await this.#renames(segment.name, name));
+    if (!stays) await this.#disk.remove(segment.name);
+    // One at a time, so that a crash leaves no gap in the middle, and no segment that is partly overwritten.
+    await this.#disk.syncFolder();
+    await dropSegment(segment);
+    if (stays) this.#reusable = name;
+  }
+
+  /** False if the disk is too full even for that. */
+  async #renames(from: string, to: string): Promise<boolean> {
+    try {
+      await this.#disk.rename(from, to);
+      return true;
+    } catch (error) {
+      if (isShortage(error)) return false;
+      throw error;
+    }
   }
 
   /** Resolves when a record that has not been built yet is synced. */

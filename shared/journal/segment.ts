@@ -101,10 +101,15 @@ export interface Blank {
 
 /**
  * Preallocates the file of a segment. It is synced in small pieces, so that the syncs of records written at the same
- * time never wait for the whole file.
+ * time never wait for the whole file. `name`: of a temporary file that is no larger, and is overwritten.
  */
-export async function prepareBlank(disk: Disk, number: number, size: number, seed: number): Promise<Blank> {
-  const name = temporaryName(number);
+export async function prepareBlank(
+  disk: Disk,
+  number: number,
+  size: number,
+  seed: number,
+  name = temporaryName(number),
+): Promise<Blank> {
   const file = await disk.open(name, 'create');
   try {
     await fill(file, 0, size, patternWord(seed, number));
@@ -127,9 +132,12 @@ export async function fill(file: DiskFile, from: number, to: number, word: Uint8
 }
 
 /** Frees the space of a file that does not become a segment. It never fails. */
-export async function discard(disk: Disk, { name, file }: Pick<Blank, 'name' | 'file'>): Promise<void> {
+export async function discard(
+  disk: Disk,
+  { name, file }: { readonly name: string; readonly file?: DiskFile },
+): Promise<void> {
   const ignore = (): void => undefined; // The next start removes the file; that it is still there harms nothing.
-  await file.close().catch(ignore);
+  await file?.close().catch(ignore);
   await disk.remove(name).catch(ignore);
 }
 

@@ -40,9 +40,10 @@ export function watchDisk(
       return file;
     },
     async rename(from, to) {
-      await disk.rename(from, to);
-      inodes.set(join(folder, to), inodes.get(join(folder, from)));
+      const inode = inodes.get(join(folder, from));
       inodes.delete(join(folder, from));
+      await disk.rename(from, to);
+      inodes.set(join(folder, to), inode);
     },
     remove(name) {
       inodes.delete(join(folder, name));

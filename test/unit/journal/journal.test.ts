@@ -551,3 +551,38 @@ test.each(['EIO', 'ENOENT'])('a failure to name the next segment ends the journa
   await expect(appendSynced(journal, 10, 3_500)).rejects.toThrow('did not sync');
   expect(fatals).toEqual([`${code}: rename`]);
 });
+
+describe('the file of a trimmed segment', () => {
+  /** Fills some segments, and trims behind each. Returns the files that were removed. */
+  async function churn(disk: MemoryDisk, bytesMax: number): Promise<string[]> {
+    const removed: string[] = [];
+    const remove = disk.remove.bind(disk);
+    disk.remove = (name) => {
+      removed.push(name);
+      return remove(name);
+    };
+    const { journal } = await open(disk, { bytesMax });
+    for (let i = 0; i < 40; i++) {
+      await appendSynced(journal, 1, 2_000);
+      await journal.trim(journal.newest);
+      await settled();
+      expect(journal.bytes).toBe((await disk.list()).length * SEGMENT);
+    }
+    const before = removed.slice();
+    await journal.close();
+    return before;
+  }
+
+  test('becomes a later segment, which shows nothing of its old records', async () => {
+    const disk = new MemoryDisk();
+    expect(await churn(disk, 64 * SEGMENT)).toEqual([]);
+    expect(await disk.list()).toEqual([expect.stringMatching(/^0{9}[4-9]\.seg$/)]);
+    const { journal, verdict } = await open(disk, { create: false });
+    expect(verdict.kind).toBe('clean');
+    expect(await positions(journal)).toEqual(range(journal.first, 40));
+  });
+
+  test('is deleted where space is scarce', async () => {
+    expect(await churn(new MemoryDisk(), 4 * SEGMENT)).toContain('0000000000.seg');
+  });
+});
