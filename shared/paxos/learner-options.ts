@@ -6,7 +6,7 @@ export interface LearnerOptions {
   readonly windowBytes: number;
   /** The same over all logs: above it, a log keeps only the votes for its next slots. At twice as much, not even those. */
   readonly heldBytes: number;
-  /** A gap that closes on its own within this time is ignored. Milliseconds. */
+  /** A gap that closes on its own within this time is ignored: acceptors send many votes in batches. Milliseconds. */
   readonly gapMs: number;
   /** Without a reply or progress for this long, the next source is asked. Milliseconds. */
   readonly retryMs: number;
@@ -22,7 +22,7 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   windowSlots: 20_000,
   windowBytes: 16 * 1024 * 1024,
   heldBytes: 128 * 1024 * 1024,
-  gapMs: 50,
+  gapMs: 100,
   retryMs: 300,
   answerMs: 4_000,
   fetchSlots: 10_000,

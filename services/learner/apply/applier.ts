@@ -230,7 +230,9 @@ export class Applier {
     this.#wake();
     if (this.#machine.behind === 0) return;
     if (this.#backlog.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
-    this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#backlog.withoutSpace] });
+    const full = [...this.#withoutRoom(), ...this.#backlog.withoutSpace];
+    // Behind what the sockets hold. After a stall of this process, it would ask for votes that have come long ago.
+    this.#options.soon(() => this.#inbox.post({ kind: 'tick', full }));
   }
 
   /**

@@ -12,7 +12,7 @@ class Rig {
   now = 0;
   readonly learner: Learner;
   constructor(options = {}) {
-    this.learner = new Learner(majority(3), 0, options);
+    this.learner = new Learner(majority(3), 0, { gapMs: 50, ...options });
   }
   step(event: LearnerEvent): LearnerEffect[] {
     return this.learner.step(event, { now: this.now, random: 0 });
