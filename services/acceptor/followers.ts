@@ -56,7 +56,7 @@ const ASKED = 'f';
 const MISSED = 'h';
 const HEADS_AT_ONCE = 1_000;
 /** How long votes gather that nobody waits for. Well below a learner's `gapMs`, or it would ask for them. Milliseconds. */
-const GATHER_MS = 30;
+const GATHER_MS = 50;
 
 export class Followers {
   readonly #ports: FollowerPorts;
