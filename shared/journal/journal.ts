@@ -477,9 +477,9 @@ export class SegmentedJournal implements Journal {
   async #prepare(): Promise<void> {
     try {
       const size = spareBytes(this.#options, this.#headBytes);
-      const name = this.#reusable;
+      const reused = this.#reusable;
       this.#reusable = undefined;
-      const blank = await prepareBlank(this.#disk, this.#current().number + 1, size, this.#seed, name);
+      const blank = await prepareBlank(this.#disk, this.#current().number + 1, size, this.#seed, reused);
       this.#spare = { kind: 'ready', blank };
       if (this.#queue.length > 0 || this.#headWanted) this.#kick();
     } catch (error) {

@@ -101,15 +101,17 @@ export interface Blank {
 
 /**
  * Preallocates the file of a segment. It is synced in small pieces, so that the syncs of records written at the same
- * time never wait for the whole file. `name`: of a temporary file that is no larger, and is overwritten.
+ * time never wait for the whole file. `reused`: a temporary file that is no larger, and is overwritten.
  */
 export async function prepareBlank(
   disk: Disk,
   number: number,
   size: number,
   seed: number,
-  name = temporaryName(number),
+  reused?: string,
 ): Promise<Blank> {
+  const name = temporaryName(number);
+  if (reused !== undefined) await disk.rename(reused, name).catch(() => discard(disk, { name: reused }));
   const file = await disk.open(name, 'create');
   try {
     await fill(file, 0, size, patternWord(seed, number));
