@@ -144,6 +144,18 @@ test.each([
   expect(second!.sent).toEqual([{ ...first!.sent[0], retry: true }]);
 });
 
+test('a leader that was silent for a moment gets the commands again a second later', async () => {
+  const { rig } = await sent();
+  await rig.pass(400);
+  await rig.welcome(1);
+  await rig.apply(4, 1);
+  await rig.pass(1_000);
+  rig.execute();
+  await rig.pass();
+  await rig.welcome(1);
+  expect(rig.streams.map(({ proposer }) => proposer)).toEqual([1, 2, 1]);
+});
+
 test('large commands get more time before they are sent again', async () => {
   const rig = new Rig();
   for (let i = 0; i < 4; i++) rig.execute(new Uint8Array(1024 * 1024));

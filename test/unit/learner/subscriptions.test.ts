@@ -14,7 +14,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 function learner(gaps: Record<string, number | undefined> = {}) {
   const read = (_log: string, slot: number) => [{ slot, ballot: BALLOT_ZERO, entry: { kind: 'no-op' }, applied: {} }];
   const node = {
-    waiting: { listen: () => () => undefined },
+    waiting: { listen: () => () => undefined, attend: () => () => undefined },
     stopped: { of: () => undefined, require: () => undefined },
     store: { progress: (log: string) => (log === 'long' ? { first: 0, next: 3 } : undefined), read },
     missing: { gapOf: (log: string) => gaps[log], isLost: () => false, has: () => false },
