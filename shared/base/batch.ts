@@ -47,10 +47,13 @@ export class Batch {
 
   /** The values, as views of the batch's bytes. */
   values(): Uint8Array[] {
+    const { bytes } = this;
+    const { buffer, byteOffset } = bytes;
     const out: Uint8Array[] = [];
-    for (let at = 0; at < this.bytes.length;) {
-      const f = frame(this.bytes, at);
-      out.push(this.bytes.subarray(f.start, f.end));
+    for (let at = 0; at < bytes.length;) {
+      const f = frame(bytes, at);
+      // `subarray` takes twice as long, and more on a Buffer.
+      out.push(new Uint8Array(buffer, byteOffset + f.start, f.end - f.start));
       at = f.end;
     }
     return out;

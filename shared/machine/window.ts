@@ -46,7 +46,8 @@ export class Window {
 
   /** Adds a number that is not here. */
   add(sequence: number, slot: number, sum: number): void {
-    if (CELLS * this.#end === this.#cells.length) this.resize(this.size + (this.size >> 1) + 1);
+    const { length } = this.#cells;
+    if (CELLS * this.#end === length) this.resize(Math.max(length / CELLS, this.size + (this.size >> 1) + 1));
     const cells = this.#cells;
     const cell = CELLS * (this.#from + this.#placeOf(sequence));
     if (cell < CELLS * this.#end) cells.copyWithin(cell + CELLS, cell, CELLS * this.#end);
@@ -56,11 +57,15 @@ export class Window {
     this.#end++;
   }
 
-  /** Removes this many of the lowest numbers, and frees the memory if little of it is still needed. */
+  /**
+   * Removes this many of the lowest numbers. Frees the memory if little of it was needed even before: a busy stream
+   * empties its window again and again, and fills it at once.
+   */
   drop(count: number): void {
+    const isRoomy = this.#cells.length > CELLS * 4 * (this.size + 1);
     this.#from += count;
     if (this.size === 0) this.#from = this.#end = 0;
-    if (this.#cells.length > CELLS * 4 * (this.size + 1)) this.resize(2 * this.size);
+    if (isRoomy) this.resize(2 * this.size);
   }
 
   /** Makes room for exactly this many numbers, which is at least `size`. */
