@@ -41,7 +41,7 @@ export interface OwnSessionPorts {
 const LOGS_MAX = 10_000;
 /** How often a proposal may meet an expired session before it is refused. */
 const TRIES_MAX = 3;
-/** Values that go on together have the earliest of their deadlines, which differ by so much at most. Milliseconds. */
+/** Values that go on together have the earliest of their deadlines, each within so much of the first. Milliseconds. */
 const DEADLINES_APART_MS = 20;
 
 interface Job {
@@ -187,9 +187,7 @@ class OwnSession {
     if (this.#state.kind !== 'open' || this.#waiting.length === 0) return;
     const groups: Job[][] = [];
     const lastOf = new Map<string | undefined, Job[]>();
-    for (let free = this.#floor + LIMITS.sessionWindow + 1 - this.#next; free > 0; free--) {
-      const job = this.#waiting.shift();
-      if (job === undefined) break;
+    for (const job of this.#waiting.take(this.#floor + LIMITS.sessionWindow + 1 - this.#next)) {
       const group = lastOf.get(job.origin?.source);
       if (group !== undefined && mayJoin(group[0] as Job, job)) group.push(job);
       else lastOf.set(job.origin?.source, (groups[groups.length] = [job]));
@@ -205,7 +203,8 @@ class OwnSession {
 
   #send(session: number, jobs: readonly Job[], payloads: readonly Uint8Array[]): void {
     const { intake, clock } = this.#ports;
-    const { protocol, onProgress, deadline, origin: first } = jobs[0] as Job;
+    const { protocol, onProgress, origin: first } = jobs[0] as Job;
+    const deadline = jobs.reduce((earliest, job) => Math.min(earliest, job.deadline), Infinity);
     const sequence = this.#next;
     this.#next += jobs.length;
     const entries = encodeCommands({ client: this.#client, session, sequence, acknowledged: this.#floor }, payloads);
@@ -251,8 +250,9 @@ class OwnSession {
 }
 
 function mayJoin(first: Job, job: Job): boolean {
-  const laterMs = job.deadline - first.deadline;
-  return isPlain(first) && isPlain(job) && laterMs >= 0 && laterMs <= DEADLINES_APART_MS;
+  const isClose =
+    job.deadline <= first.deadline + DEADLINES_APART_MS && first.deadline <= job.deadline + DEADLINES_APART_MS;
+  return isClose && isPlain(first) && isPlain(job);
 }
 
 function isPlain({ protocol, onProgress }: Job): boolean {

@@ -96,6 +96,9 @@ export function audit(ports: ProposePorts, log: string, call: Pick<Call, 'caller
 export class Propose {
   readonly #node: ProposerNode;
   readonly #ports: ProposePorts;
+  /** Answers that leave together mostly have one ballot and one client. */
+  readonly #wireBallot = withLast(writeBallot);
+  readonly #wireClient = withLast((client: string) => bytesOf(client, ID_BYTES, 'client'));
 
   constructor(node: ProposerNode, ports: ProposePorts) {
     this.#node = node;
@@ -216,11 +219,11 @@ export class Propose {
     return {
       log,
       slot,
-      ballot: ballot === undefined ? undefined : writeBallot(ballot),
+      ballot: ballot === undefined ? undefined : this.#wireBallot(ballot),
       leader,
       payload: NOTHING,
       own: true,
-      client: bytesOf(client, ID_BYTES, 'client'),
+      client: this.#wireClient(client),
       session,
       sequence,
       path: protocol === 'fast' ? PATHS[chosen.path ?? 'classic'] : Path.PATH_UNSPECIFIED,
@@ -246,6 +249,15 @@ export function leaderElsewhere(
   { self, addressOf }: Pick<ProposePorts, 'self' | 'addressOf'>,
 ): string {
   return leader === undefined || leader === self ? '' : (addressOf(leader) ?? '');
+}
+
+/** The same function, which keeps its last result. */
+function withLast<From, To>(convert: (from: From) => To): (from: From) => To {
+  let last: { readonly from: From; readonly to: To } | undefined;
+  return (from) => {
+    if (last === undefined || last.from !== from) last = { from, to: convert(from) };
+    return last.to;
+  };
 }
 
 const PATHS = { fast: Path.PATH_FAST, recovered: Path.PATH_RECOVERED, classic: Path.PATH_CLASSIC } as const;

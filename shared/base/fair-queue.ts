@@ -33,6 +33,11 @@ export class FairQueue<T> {
     return own.shift();
   }
 
+  /** Takes the next `count` items, or all if there are no more. Only those of one client keep their order. */
+  take(count: number): T[] {
+    return count >= this.#length ? this.drain() : Array.from({ length: count }, () => this.shift() as T);
+  }
+
   /** Takes the oldest items of each client, as far as they meet the condition. Default: all. */
   drain(isMet: (item: T) => boolean = () => true): T[] {
     const items: T[] = [];

@@ -100,16 +100,16 @@ describe('the sessions of a proposer', () => {
     for (const [source, ms] of [
       ['ann', 5_000],
       ['bob', 5_000],
-      ['ann', 5_010],
+      ['ann', 4_990],
       ['ann', 9_000],
     ] as const)
       propose(ms, { source, isCancelled: false });
     open(0);
     expect(take().map(({ token, timeoutMs }) => [token, timeoutMs])).toEqual([
-      [2, 5_000],
-      [2, 5_000],
-      [3, 5_000],
-      [4, 9_000],
+      [2, 4_990],
+      [2, 4_990],
+      [3, 9_000],
+      [4, 5_000],
     ]);
     intake.settle(2, chosen(10));
     await settled();
