@@ -7,7 +7,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
+import { ByteReader, ByteWriter, varintSize } from '../machine/bytes.ts';
 import { SnapshotRecord } from '../wire/gen-store/synod/store/v1/snapshot.ts';
 
 export const SNAPSHOT_VERSION = 1;
@@ -26,6 +26,23 @@ export type Recorded = NonNullable<SnapshotRecord['record']>;
 export function writeRecord(to: ByteWriter, record: Recorded): void {
   const bytes = SnapshotRecord.encode({ record }).finish();
   to.varint(bytes.length).raw(bytes);
+}
+
+/** The field `key` of a record, as a `Listed` writes it. */
+export const KEY_RECORD = { tag: 0x2a, keysOnly: false };
+
+/** Makes a record of each of the `count` items of such a list, without decoding them. */
+export function asRecords(list: Uint8Array, count: number): Uint8Array {
+  const to = new ByteWriter(list.length + count * LENGTH_BYTES_MAX);
+  for (const from = new ByteReader(list, 'a list of keys'); !from.ended;) {
+    const tag = from.varint();
+    const item = from.raw(from.varint());
+    to.varint(1 + varintSize(item.length) + item.length)
+      .varint(tag)
+      .varint(item.length)
+      .raw(item);
+  }
+  return to.done();
 }
 
 /** What follows the records of a snapshot that has so many bytes up to here. */

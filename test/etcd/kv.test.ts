@@ -510,6 +510,17 @@ describe('a whole store', () => {
     expect(await all(other)).toEqual(await all(store));
   });
 
+  test('has each key once, also where it is saved in several parts', async () => {
+    const [value, file] = [join(folder, 'value'), join(folder, 'snapshot')];
+    writeFileSync(value, 'x'.repeat(600_000));
+    for (const key of 'abcde') await kv('put', key, '--file', value);
+    await kv('put', 'empty', '');
+    await synodctl(['snapshot', 'save', file]);
+    const other = await another();
+    expect(await synodctl(['snapshot', 'restore', file], {}, other)).toMatchObject({ code: 0, err: [] });
+    expect(await all(other)).toEqual(await all(store));
+  });
+
   test('gives a lease its whole time, whatever was left of it, and whatever lease has its id in the other store', async () => {
     const lease = await fill();
     const other = await another();

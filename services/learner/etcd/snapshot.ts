@@ -5,11 +5,18 @@ import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import type { Head } from '../../../shared/kv/head.ts';
 import { leaseOf } from '../../../shared/kv/leases.ts';
-import { eachKey, withValues } from '../../../shared/kv/reading.ts';
-import type { Found } from '../../../shared/kv/reading.ts';
+import { Listed } from '../../../shared/kv/listed.ts';
+import { eachKey } from '../../../shared/kv/reading.ts';
 import { readRights, roleOf, userOf } from '../../../shared/kv/rights.ts';
 import { idIn, KIND, rowKeys } from '../../../shared/kv/rows.ts';
-import { CHECKSUM_BYTES, paddingAfter, SNAPSHOT_START, writeRecord } from '../../../shared/kv/snapshot.ts';
+import {
+  asRecords,
+  CHECKSUM_BYTES,
+  KEY_RECORD,
+  paddingAfter,
+  SNAPSHOT_START,
+  writeRecord,
+} from '../../../shared/kv/snapshot.ts';
 import { PAGE } from '../../../shared/kv/steps.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { namesOf } from '../../../shared/kv/users.ts';
@@ -23,7 +30,7 @@ import type { Stream } from '../../../shared/wire/calls.ts';
 
 /** Bytes of keys and values that are read at a time, and of one message. */
 const PART_BYTES = 1024 * 1024;
-/** What a key counts at least: however short it is, it takes hundreds of bytes until its part is encoded. */
+/** What a key counts at least: a part is encoded without a pause, and each key costs time however short it is. */
 const KEY_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
@@ -134,21 +141,15 @@ interface Part {
 /** The keys from `from` on, about `PART_BYTES` of them, as they were at the revision. */
 function* partOf(rows: ReadableRows, head: Head, from: Uint8Array, revision: number): Steps<Part> {
   if (revision < head.compacted) throw new Refusal('mvcc: required revision has been compacted');
-  const found: Found[] = [];
+  const listed = new Listed(KEY_RECORD);
   let bytes = 0;
-  /** How many of those found fit. */
-  let fitting = 0;
+  /** The first key that does not fit. */
+  let next: Uint8Array | undefined;
   const keys = eachKey(rows, head, { from, below: undefined }, revision, (each) => {
-    found.push(each);
-    if (bytes < PART_BYTES) fitting = found.length;
-    bytes += Math.max(KEY_BYTES, each.key.length + each.state.size);
+    if (bytes < PART_BYTES) bytes += Math.max(KEY_BYTES, listed.add(each));
+    else next ??= each.key;
   });
   // It pauses now and then, and need not be brought to its end.
-  let step = keys.next();
-  for (; step.done !== true && bytes < PART_BYTES; step = keys.next()) yield;
-  const to = new ByteWriter(Math.min(bytes, PART_BYTES) + 4_096);
-  for (const value of yield* withValues(rows, found.slice(0, fitting))) writeRecord(to, { $case: 'key', value });
-  const last = found[fitting - 1];
-  const isLast = last === undefined || (step.done === true && fitting === found.length);
-  return { records: to.done(), next: isLast ? undefined : after(last.key) };
+  while (keys.next().done !== true && next === undefined) yield;
+  return { records: asRecords(listed.encode(rows), listed.count), next };
 }
