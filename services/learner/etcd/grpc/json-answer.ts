@@ -7,63 +7,118 @@ import { ScalarType } from '@bufbuild/protobuf';
 import type { DescField, DescMessage } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 
-/** So much text is gathered before it leaves the heap. */
-const PIECE_LENGTH = 16 * 1024;
+/** Of the pieces of a long answer. */
+const PIECE_BYTES = 64 * 1024;
 
-type Write = (text: string) => void;
+/** A field, with the text before its first value and after its last. */
+interface Field {
+  readonly about: DescField;
+  readonly opening: string;
+  readonly closing: string;
+}
+
+/** The fields of each message by their numbers. */
+const known = new Map<DescMessage, readonly (Field | undefined)[]>();
 
 /** `bytes` must be as the generated code encodes them: without default values, and with the items of a list side by side. */
 export function jsonOf(message: DescMessage, bytes: Uint8Array): Buffer[] {
-  const pieces: Buffer[] = [];
-  let gathered = '';
-  writeMessage(message, new BinaryReader(bytes), bytes.length, (text) => {
-    gathered += text;
-    if (gathered.length < PIECE_LENGTH) return;
-    pieces.push(Buffer.from(gathered));
-    gathered = '';
-  });
-  return [...pieces, Buffer.from(gathered)];
+  const to = new Pieces(Math.min(PIECE_BYTES, 256 + 3 * bytes.length));
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  writeMessage(message, buffer, new BinaryReader(bytes), bytes.length, to);
+  return to.done();
 }
 
-function writeMessage(message: DescMessage, reader: BinaryReader, end: number, write: Write): void {
-  let last: DescField | undefined;
+function writeMessage(message: DescMessage, bytes: Buffer, reader: BinaryReader, end: number, to: Pieces): void {
+  const fields = fieldsOf(message);
+  let last: Field | undefined;
+  to.ascii('{');
   while (reader.pos < end) {
-    const [number] = reader.tag();
-    const field = message.fields.find((each) => each.number === number);
+    const number = reader.uint32() >>> 3;
+    const field = fields[number];
     if (field === undefined) throw new Error(`${message.name} has no field ${number}`);
-    if (field === last) write(',');
-    else write(`${last === undefined ? '{' : `${closing(last)},`}"${field.name}":${isList(field) ? '[' : ''}`);
+    if (last !== undefined) to.ascii(field === last ? '' : last.closing).ascii(',');
+    if (field !== last) to.ascii(field.opening);
     last = field;
-    if (field.message === undefined) write(valueOf(field, reader));
-    else {
+    const { about } = field;
+    if (about.message !== undefined) {
       const length = reader.uint32();
-      writeMessage(field.message, reader, reader.pos + length, write);
-    }
+      writeMessage(about.message, bytes, reader, reader.pos + length, to);
+    } else writeValue(about, bytes, reader, to);
   }
-  write(last === undefined ? '{}' : `${closing(last)}}`);
+  to.ascii(last?.closing ?? '').ascii('}');
 }
 
-function isList({ fieldKind }: DescField): boolean {
-  return fieldKind === 'list';
-}
-
-function closing(field: DescField): string {
-  return isList(field) ? ']' : '';
+function fieldsOf(message: DescMessage): readonly (Field | undefined)[] {
+  const found = known.get(message);
+  if (found !== undefined) return found;
+  const fields: Field[] = [];
+  for (const about of message.fields) {
+    const isList = about.fieldKind === 'list';
+    fields[about.number] = { about, opening: `"${about.name}":${isList ? '[' : ''}`, closing: isList ? ']' : '' };
+  }
+  known.set(message, fields);
+  return fields;
 }
 
 /** For the types that etcd's answers have. */
-function valueOf(field: DescField, reader: BinaryReader): string {
-  if (field.enum !== undefined) {
-    // A client can store any number as the type of a permission.
-    const number = reader.int32();
-    return JSON.stringify(field.enum.value[number]?.name ?? number);
+function writeValue(field: DescField, bytes: Buffer, reader: BinaryReader, to: Pieces): Pieces {
+  const { scalar } = field;
+  if (scalar === ScalarType.BYTES) {
+    const length = reader.uint32();
+    reader.pos += length;
+    return to
+      .ascii('"')
+      .base64(bytes, reader.pos - length, reader.pos)
+      .ascii('"');
   }
-  if (field.scalar === ScalarType.INT64) return `"${reader.int64()}"`;
-  if (field.scalar === ScalarType.UINT64) return `"${reader.uint64()}"`;
-  if (field.scalar === ScalarType.UINT32) return String(reader.uint32());
-  if (field.scalar === ScalarType.BOOL) return String(reader.bool());
-  if (field.scalar === ScalarType.STRING) return JSON.stringify(reader.string());
-  if (field.scalar !== ScalarType.BYTES) throw new Error(`${field.name} has a type that no answer had so far`);
-  const { buffer, byteOffset, length } = reader.bytes();
-  return `"${Buffer.from(buffer, byteOffset, length).toString('base64')}"`;
+  if (scalar === ScalarType.INT64) return to.ascii('"').ascii(String(reader.int64())).ascii('"');
+  if (scalar === ScalarType.UINT64) return to.ascii('"').ascii(String(reader.uint64())).ascii('"');
+  if (scalar === ScalarType.UINT32) return to.ascii(String(reader.uint32()));
+  if (scalar === ScalarType.BOOL) return to.ascii(String(reader.bool()));
+  if (scalar === ScalarType.STRING) return to.text(JSON.stringify(reader.string()));
+  if (field.enum === undefined) throw new Error(`${field.name} has a type that no answer had so far`);
+  // A client can store any number as the type of a permission.
+  const number = reader.int32();
+  return to.text(JSON.stringify(field.enum.value[number]?.name ?? number));
+}
+
+/** Text that goes straight into buffers, outside the heap. */
+class Pieces {
+  readonly #full: Buffer[] = [];
+  #piece: Buffer;
+  #at = 0;
+
+  constructor(firstBytes: number) {
+    this.#piece = Buffer.allocUnsafe(firstBytes);
+  }
+
+  /** For a few characters. */
+  ascii(text: string): this {
+    const piece = this.#roomFor(text.length);
+    for (let i = 0; i < text.length; i++) piece[this.#at++] = text.charCodeAt(i);
+    return this;
+  }
+
+  text(text: string): this {
+    const piece = this.#roomFor(Buffer.byteLength(text));
+    this.#at += piece.write(text, this.#at);
+    return this;
+  }
+
+  base64(bytes: Buffer, from: number, below: number): this {
+    const piece = this.#roomFor(4 * Math.ceil((below - from) / 3));
+    this.#at += piece.write(bytes.toString('base64', from, below), this.#at, 'latin1');
+    return this;
+  }
+
+  done(): Buffer[] {
+    return [...this.#full, this.#piece.subarray(0, this.#at)];
+  }
+
+  #roomFor(bytes: number): Buffer {
+    if (this.#at + bytes <= this.#piece.length) return this.#piece;
+    this.#full.push(this.#piece.subarray(0, this.#at));
+    this.#at = 0;
+    return (this.#piece = Buffer.allocUnsafe(Math.max(PIECE_BYTES, bytes)));
+  }
 }
