@@ -103,9 +103,12 @@ export class Answer {
     }
   }
 
-  /** `header`: from `headerField`. */
-  ofRange(header: Uint8Array, response: RangeResponse): Buffer | LongAnswer {
-    return this.#finish(this.#rangeParts(header, response));
+  /** `header`: from `headerField`. The response is one of `range`. */
+  ofRange(header: Uint8Array, { kvs, more, count }: RangeResponse): Buffer | LongAnswer {
+    const rest = new ByteWriter(16);
+    if (more) rest.varint(TAG.more).varint(1);
+    if (count > 0n) rest.varint(TAG.count).varint(Number(count));
+    return this.#finish([header, this.#lists.get(kvs) ?? NO_LIST, rest.done()]);
   }
 
   ofDeletion(response: DeleteRangeResponse): Buffer | LongAnswer {
@@ -138,11 +141,9 @@ export class Answer {
     return summary;
   }
 
-  #rangeParts(header: Uint8Array, { kvs, more, count }: RangeResponse): Part[] {
-    const rest = new ByteWriter(16);
-    if (more) rest.varint(TAG.more).varint(1);
-    if (count > 0n) rest.varint(TAG.count).varint(Number(count));
-    return [header, this.#lists.get(kvs) ?? NO_LIST, rest.done()];
+  /** One that comes from the log has its keys in itself. */
+  #rangeParts(response: RangeResponse): Part[] {
+    return [encoded(RangeResponse, response), this.#lists.get(response.kvs) ?? NO_LIST];
   }
 
   #deletionParts(response: DeleteRangeResponse): Part[] {
@@ -157,7 +158,7 @@ export class Answer {
   #opParts({ response }: ResponseOp): Part[] {
     switch (response?.$case) {
       case 'responseRange':
-        return asField(TAG.range, this.#rangeParts(headerField(response.value.header), response.value));
+        return asField(TAG.range, this.#rangeParts(response.value));
       case 'responseDeleteRange':
         return asField(TAG.deleteRange, this.#deletionParts(response.value));
       case 'responseTxn':

@@ -158,6 +158,21 @@ describe('a long answer', () => {
     expect(Buffer.compare(encode({ ...expected, responses }), encode(expected))).toBe(0);
   });
 
+  test('to a transaction with a large deletion keeps the keys of its ranges', async () => {
+    await fill(1_100, 1_000);
+    const success = [
+      { request: { $case: 'requestRange', value: all({ limit: 2n }) } },
+      { request: { $case: 'requestDeleteRange', value: { key: utf8('k'), rangeEnd: utf8('l'), prevKv: true } } },
+    ];
+    const { responses } = TxnResponse.decode(
+      await bytesOf(await ask('txn', TxnRequest.fromPartial({ success } as never))),
+    );
+    expect(responses.map(({ response }) => response?.value)).toMatchObject([
+      { kvs: { length: 2 } },
+      { prevKvs: { length: 1_100 } },
+    ]);
+  });
+
   test('to a deletion that breaks off does not say that nothing was done', async () => {
     await fill(1_100, 1_000);
     const answer = await ask('deleteRange', { key: utf8('k'), rangeEnd: utf8('l'), prevKv: true });
