@@ -51,9 +51,6 @@ export interface Forward {
   /** Chosen by the sender, and never reused within one incarnation. */
   id: number;
   log: string;
-  /** An encoded Values message with `count` entries. They fit into one Accept, and get one answer. */
-  entries: Uint8Array;
-  count: number;
   /** The client, a forwarding proposer or a leader has sent this proposal before (R12). */
   retry: boolean;
   /** The remaining time until the caller's deadline. */
@@ -69,6 +66,9 @@ export interface Forward {
   progress: boolean;
   /** The client asked for FAST, so the leader opens the log for fast voting again when possible. */
   fast: boolean;
+  /** An encoded Values message with `count` entries. They fit into one Accept, and get one answer. */
+  entries: Uint8Array;
+  count: number;
 }
 
 /** The entries are chosen in consecutive slots, or all are refused, unless there is a `rest`. */
@@ -429,14 +429,14 @@ function createBaseForward(): Forward {
   return {
     id: 0,
     log: "",
-    entries: new Uint8Array(0),
-    count: 0,
     retry: false,
     timeoutMs: 0,
     incarnation: new Uint8Array(0),
     relayed: false,
     progress: false,
     fast: false,
+    entries: new Uint8Array(0),
+    count: 0,
   };
 }
 
@@ -447,12 +447,6 @@ export const Forward: MessageFns<Forward> = {
     }
     if (message.log !== "") {
       writer.uint32(18).string(message.log);
-    }
-    if (message.entries.length !== 0) {
-      writer.uint32(90).bytes(message.entries);
-    }
-    if (message.count !== 0) {
-      writer.uint32(96).uint32(message.count);
     }
     if (message.retry !== false) {
       writer.uint32(32).bool(message.retry);
@@ -471,6 +465,12 @@ export const Forward: MessageFns<Forward> = {
     }
     if (message.fast !== false) {
       writer.uint32(72).bool(message.fast);
+    }
+    if (message.entries.length !== 0) {
+      writer.uint32(90).bytes(message.entries);
+    }
+    if (message.count !== 0) {
+      writer.uint32(96).uint32(message.count);
     }
     return writer;
   },
@@ -502,22 +502,6 @@ export const Forward: MessageFns<Forward> = {
             }
 
             message.log = reader.string();
-            continue;
-          }
-          case 11: {
-            if (tag !== 90) {
-              break;
-            }
-
-            message.entries = reader.bytes();
-            continue;
-          }
-          case 12: {
-            if (tag !== 96) {
-              break;
-            }
-
-            message.count = reader.uint32();
             continue;
           }
           case 4: {
@@ -566,6 +550,22 @@ export const Forward: MessageFns<Forward> = {
             }
 
             message.fast = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.entries = reader.bytes();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.count = reader.uint32();
             continue;
           }
         }
