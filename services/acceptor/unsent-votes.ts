@@ -10,11 +10,13 @@ import { asBuffer } from '../../shared/wire/codec/fields.ts';
 
 /** More bytes of values gain nothing by waiting. */
 const GATHERED_BYTES_MAX = 256 * 1024;
-/**
- * Up to so many bytes, values cost less than their message. Awaited ones come from every acceptor, so that any quorum
- * will do, and neighbours are joined.
- */
+/** Values are copied to join neighbours up to so many bytes. */
 const FEW_BYTES = 16 * 1024;
+/**
+ * An awaited vote up to this size brings its values, and those gathered before it, from every acceptor. So any quorum
+ * will do: a leader may send such a small Accept late to the acceptor that the learner has chosen for values.
+ */
+const SMALL_BYTES = 4 * 1024;
 
 interface Wait {
   readonly isAll: boolean;
@@ -53,7 +55,8 @@ export class UnsentVotes {
 
   /** `wantsValues`: the learner has chosen this acceptor as the one that sends them. */
   take(wantsValues: boolean): Votes[] {
-    const votes = joined(this.#votes, wantsValues || (this.#isAwaited && this.#bytes <= FEW_BYTES));
+    const isSmall = (this.#votes.at(-1)?.batch?.bytes.length ?? 0) <= SMALL_BYTES;
+    const votes = joined(this.#votes, wantsValues || (this.#isAwaited && isSmall));
     this.#votes = [];
     this.#bytes = 0;
     this.#isAwaited = false;

@@ -87,6 +87,8 @@ test('every acceptor sends small values that are awaited, and only the chosen on
   expect(hasValues(vote(1, OWN, 20_000), false)).toBe(false);
   expect(hasValues(vote(2), false)).toBe(false);
   expect(hasValues(vote(3, OTHER, 20_000), true)).toBe(true);
+  unsent.add(vote(4, OTHER, 20_000));
+  expect(hasValues(vote(5, OWN), false)).toBe(true);
 });
 
 test('much is due although nobody waits', () => {
