@@ -138,7 +138,8 @@ async function measureFresh(cases: readonly Case[], { options, signal, start, re
 
 function freshCases({ warmUpSeconds }: BenchOptions, signal: AbortSignal): Case[] {
   const idle = async (side: Side, seconds: number): Promise<Run> => {
-    await wait(1_000 * warmUpSeconds);
+    // What a start leaves to do, such as compiling, is no part of idleness.
+    await wait(2_000 * warmUpSeconds);
     const cores = watchCores(side);
     await wait(2_000 * seconds);
     return { cores: cores(), bytes: sumOver(side, proportionalBytesOf), faults: [] };
