@@ -49,7 +49,7 @@ const NESTED: Readonly<Record<string, string>> = {
   'synod.v1.VoteRange.values': 'synod.v1.Values',
   'synod.v1.CatchUpBatch.values': 'synod.v1.Values',
   'synod.v1.Values.value': 'synod.v1.Entry',
-  'synod.v1.Forward.entry': 'synod.v1.Entry',
+  'synod.v1.Forward.entries': 'synod.v1.Values',
   'synod.v1.Chosen.entry': 'synod.v1.Entry',
 };
 
