@@ -4,7 +4,7 @@ import { LIMITS } from '../../shared/base/limits.ts';
 import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/context.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
-import { choice, duration, integer, isFixed } from '../../shared/process/config/values.ts';
+import { choice, duration, integer, isFixed, optional } from '../../shared/process/config/values.ts';
 
 const ms = (of: number): string => `${of}ms`;
 
@@ -32,13 +32,15 @@ export const proposerSettings = z
       min: 10,
       max: 10_000,
     }),
-    'peer.silence.min': duration({
-      describe:
-        'another proposer counts as dead after so long without heartbeats, or up to a third more; longer while heartbeats are late',
-      default: ms(PROPOSER_DEFAULTS.silenceMsMin),
-      min: 20,
-      max: 60_000,
-    }),
+    'peer.silence.min': optional(
+      duration({
+        describe:
+          'another proposer counts as dead after so long without heartbeats, or up to a third more; longer while heartbeats are late; ' +
+          `if not set, three heartbeats, and at least ${ms(PROPOSER_DEFAULTS.silenceMsMin)}`,
+        min: 20,
+        max: 60_000,
+      }),
+    ),
     'round.timeout': duration({
       describe: 'how long a phase waits for its quorum before it is retried; longer while answers are slow',
       default: ms(PROPOSER_DEFAULTS.timeoutMs),
@@ -87,10 +89,15 @@ export const proposerSettings = z
     if (count < ACCEPTORS_MIN || count > ACCEPTORS_MAX)
       fault(`--acceptors names ${count}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`);
     else if (unsafe !== undefined) fault(unsafe);
-    if (config['peer.silence.min'] < 2 * config['heartbeat.interval'])
+    const silenceMs = config['peer.silence.min'];
+    if (silenceMs !== undefined && silenceMs < 2 * config['heartbeat.interval'])
       fault(
-        `--peer-silence-min is ${ms(config['peer.silence.min'])}: at least two heartbeats (--heartbeat-interval, ${ms(config['heartbeat.interval'])}) must fit in it`,
+        `--peer-silence-min is ${ms(silenceMs)}: at least two heartbeats (--heartbeat-interval, ${ms(config['heartbeat.interval'])}) must fit in it`,
       );
   });
 
 export type ProposerConfig = z.output<typeof proposerSettings>;
+
+export function silenceMsOf(config: ProposerConfig): number {
+  return config['peer.silence.min'] ?? Math.max(PROPOSER_DEFAULTS.silenceMsMin, 3 * config['heartbeat.interval']);
+}

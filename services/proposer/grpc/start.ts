@@ -16,6 +16,7 @@ import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import type { Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
+import { silenceMsOf } from '../config.ts';
 import type { ProposerConfig } from '../config.ts';
 import { Links } from './links.ts';
 import { proposerMetrics } from '../metrics.ts';
@@ -349,8 +350,8 @@ class ProposerProcess implements RunningProposer {
 /** `stateBytes`: the memory that the machine may fill. */
 function machineOptions(config: ProposerConfig, stateBytes: number): ProposerNodeOptions['machine'] {
   return {
-    silenceMsMin: config['peer.silence.min'],
-    silenceMsMax: (4 / 3) * config['peer.silence.min'],
+    silenceMsMin: silenceMsOf(config),
+    silenceMsMax: (4 / 3) * silenceMsOf(config),
     fastMs: config['fast.timeout'],
     fastRecovery: config['fast.recovery'],
     fastCollisionsMax: config['fast.collisions.max'],
