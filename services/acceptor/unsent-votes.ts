@@ -4,13 +4,17 @@
  */
 import { Batch } from '../../shared/base/batch.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Awaited, Votes } from '../../shared/paxos/messages.ts';
 import { asBuffer } from '../../shared/wire/codec/fields.ts';
 
 /** More bytes of values gain nothing by waiting. */
 const GATHERED_BYTES_MAX = 256 * 1024;
-/** Values are copied to join neighbours up to so many bytes. */
+/**
+ * Values are copied to join neighbours up to so many bytes. So few bytes of a store come from every acceptor even if
+ * nobody waits yet: once the votes have left without them, the next read or command may wait for a late acceptor.
+ */
 const FEW_BYTES = 16 * 1024;
 /**
  * An awaited vote up to this size brings its values, and those gathered before it, from every acceptor. So any quorum
@@ -56,7 +60,8 @@ export class UnsentVotes {
   /** `wantsValues`: the learner has chosen this acceptor as the one that sends them. */
   take(wantsValues: boolean): Votes[] {
     const isSmall = (this.#votes.at(-1)?.batch?.bytes.length ?? 0) <= SMALL_BYTES;
-    const votes = joined(this.#votes, wantsValues || (this.#isAwaited && isSmall));
+    const isFewOfStore = this.#bytes <= FEW_BYTES && this.#votes.some(({ log }) => isStoreLog(log));
+    const votes = joined(this.#votes, wantsValues || (this.#isAwaited && isSmall) || isFewOfStore);
     this.#votes = [];
     this.#bytes = 0;
     this.#isAwaited = false;

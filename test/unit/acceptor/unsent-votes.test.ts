@@ -7,6 +7,7 @@ import { UnsentVotes } from '../../../services/acceptor/unsent-votes.ts';
 import { AwaitedVotes } from '../../../services/learner/awaited.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { STORE_LOG_PREFIX } from '../../../shared/machine/stores.ts';
 import { BALLOT_ZERO, CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Awaited, Votes } from '../../../shared/paxos/messages.ts';
 import { decodeFollowRequest, encodeFromLearner } from '../../../shared/wire/codec/learner.ts';
@@ -89,6 +90,21 @@ test('every acceptor sends small values that are awaited, and only the chosen on
   expect(hasValues(vote(3, OTHER, 20_000), true)).toBe(true);
   unsent.add(vote(4, OTHER, 20_000));
   expect(hasValues(vote(5, OWN), false)).toBe(true);
+});
+
+test('every acceptor sends a store’s small values: the chosen one may get them late, and a read may come first', () => {
+  const { unsent } = setUp();
+  const hasValues = (votes: Votes): boolean => {
+    unsent.add(votes);
+    expect(unsent.isDue).toBe(false);
+    return unsent.take(false)[0]?.batch !== undefined;
+  };
+  const log = `${STORE_LOG_PREFIX}1`;
+  expect([{ ...vote(0), log }, { ...vote(1, OTHER, 20_000), log }, vote(0)].map(hasValues)).toEqual([
+    true,
+    false,
+    false,
+  ]);
 });
 
 test('much is due although nobody waits', () => {
