@@ -1,7 +1,8 @@
 /**
  * Who gets an Accept when. A store's small commands go at once only to the phase-2 quorum that answered first lately.
  * The other acceptors get them a moment later, joined, and so wake up and sync once for many. If one of the quorum is
- * dead or slow, one of the others answers before it, and takes its place. No rule depends on this: any message may be late.
+ * dead or slow, one of the others answers before it, and takes its place. No rule depends on this: any message may be
+ * late.
  */
 import { Batch } from '../../shared/base/batch.ts';
 import type { Clock } from '../../shared/base/clock.ts';
@@ -25,6 +26,8 @@ export interface ThriftPorts {
 
 /** A learner gets more bytes of values from one acceptor only, which must not be late. */
 const HELD_BYTES_MAX = 4 * 1024;
+/** However rare heartbeats are: learners have their own timers, and fetch votes that take long. Milliseconds. */
+const HELD_MS_MAX = 20;
 
 /** For one configuration. */
 export class Thrift {
@@ -90,7 +93,7 @@ export class Thrift {
     this.#held.push(accept);
     this.#heldBytes = bytes;
     this.#heldValues = values;
-    this.#cancelRelease ??= clock.after(timing.heartbeatMs / 5, () => {
+    this.#cancelRelease ??= clock.after(Math.min(timing.heartbeatMs / 5, HELD_MS_MAX), () => {
       this.#release();
       flush();
     });

@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { Thrift } from '../../../services/proposer/thrift.ts';
 import { Batch } from '../../../shared/base/batch.ts';
-import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { DEFAULT_TIMING, timingOf } from '../../../shared/base/timing.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { accepted, classic } from '../../support/paxos.ts';
@@ -12,12 +12,12 @@ const LATE_MS = DEFAULT_TIMING.heartbeatMs / 5;
 const ballot = classic(1);
 
 /** Acceptors 0 and 2 have answered slot 0 first. `sent` gives "receiver: first+count" for each message. */
-function rig() {
+function rig(timing = DEFAULT_TIMING) {
   const clock = new ManualClock();
   const lines: string[] = [];
   const thrift = new Thrift(majority(3), {
     clock,
-    timing: DEFAULT_TIMING,
+    timing,
     send: (to, m) => lines.push(`${to ?? 'all'}: ${m.kind === 'accept' ? `${m.first}+${m.batch.count}` : m.kind}`),
     flush: () => undefined,
     isTraced: () => false,
@@ -42,6 +42,13 @@ test('the quorum that answered first gets Accepts at once, and the other accepto
   expect(sent()).toEqual(['0: 1+1', '2: 1+1', '0: 2+1', '2: 2+1', '0: 7+1', '2: 7+1']);
   clock.advance(LATE_MS);
   expect(sent()).toEqual(['1: 1+2', '1: 7+1']);
+});
+
+test('rare heartbeats do not make an Accept later', () => {
+  const { clock, accept, sent } = rig(timingOf(2_000));
+  accept(1);
+  clock.advance(LATE_MS);
+  expect(sent()).toContain('1: 1+1');
 });
 
 test('an acceptor that does not answer costs one delay, and is replaced', () => {
