@@ -104,12 +104,14 @@ function encodeAnswer({ header, ID, TTL }: LeaseKeepAliveResponse): Buffer {
   bytes.set(last.bytes);
   id.setBigInt64(0, ID);
   let [high, low] = [id.getUint32(0), id.getUint32(4)];
-  bytes[at++] = TAG.id;
+  // A field that is 0 is left out. In JSON, clients tell by the missing `TTL` that the lease has ended.
+  if (ID !== 0n) bytes[at++] = TAG.id;
   for (; high > 0; high >>>= 7) {
     bytes[at++] = low | 128;
     low = ((low >>> 7) | (high << 25)) >>> 0;
   }
-  at = putVarint(bytes, at, low);
+  if (ID !== 0n) at = putVarint(bytes, at, low);
+  if (TTL === 0n) return bytes.subarray(0, at);
   bytes[at++] = TAG.ttl;
   return bytes.subarray(0, putVarint(bytes, at, Number(TTL)));
 }

@@ -106,3 +106,9 @@ test.each([1n, 127n, 128n, 2n ** 32n - 1n, 2n ** 32n, 7587818290816322435n, -1n,
     expect([...KEEP_ALIVE.responseSerialize(answer)]).toEqual([...LeaseKeepAliveResponse.encode(answer).finish()]);
   },
 );
+
+// Patroni takes any `TTL` in the JSON of the answer, even "0", for a lease that lives.
+test.each([5n, 0n])('the answer for lease %s, which is not there, has no field that is 0', (ID) => {
+  const answer = { header: ResponseHeader.fromPartial({ revision: 7n }), ID, TTL: 0n };
+  expect([...KEEP_ALIVE.responseSerialize(answer)]).toEqual([...LeaseKeepAliveResponse.encode(answer).finish()]);
+});
