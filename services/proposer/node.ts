@@ -76,6 +76,8 @@ export interface ProposerNodePorts {
 
 /** Between ticks while something waits. Otherwise there is one for each heartbeat. */
 const TICK_MS = 25;
+/** Well below the time after which a learner takes a proposer for silent. Milliseconds. */
+const GATHER_MS = 50;
 
 export class ProposerNode {
   readonly machine: Proposer;
@@ -134,7 +136,7 @@ export class ProposerNode {
 
   /** Calls back after a moment in which answers gather that nobody waits for. */
   later(callback: () => void): void {
-    this.#ports.clock.after(this.#timing.heartbeatMs / 2, callback);
+    this.#ports.clock.after(GATHER_MS, callback);
   }
 
   /**

@@ -6,12 +6,15 @@ import { expect, jest, test } from '@jest/globals';
 import { ProposeStream } from '../../../services/proposer/propose-stream.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
+import { DEFAULT_TIMING, timingOf } from '../../../shared/base/timing.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import type { Origin } from '../../../services/proposer/intake.ts';
+import { ProposerNode } from '../../../services/proposer/node.ts';
 import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
 import { decodeEntry } from '../../../shared/machine/entry.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type {
@@ -19,6 +22,7 @@ import type {
   ProposeStreamResponse,
 } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { owner } from '../../support/paxos.ts';
 import { MemoryStream } from '../../support/calls.ts';
 
 const CLIENT = 'ab'.repeat(16);
@@ -194,4 +198,14 @@ test('a learner is told of chosen commands later and together, and of a refusal 
   intake.settle(3, FULL);
   afterTurn[0]?.();
   expect(wire.received.slice(1)).toMatchObject([{ chosen: [{ count: 2 }] }, { refused: [{ firstSequence: 3 }] }]);
+});
+
+test('however rare heartbeats are, a learner is told before it would take the proposer for silent', () => {
+  const clock = new ManualClock();
+  const [timing, history] = [timingOf(2_000), { proposalsMax: 0 }];
+  const options = { self: owner(1), quorum: majority(3), proposers: [1], machine: {}, timing, history };
+  const flush = jest.fn();
+  new ProposerNode(options as never, { clock } as never).later(flush);
+  clock.advance(DEFAULT_TIMING.heartbeatMs);
+  expect(flush).toHaveBeenCalled();
 });
