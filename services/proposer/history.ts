@@ -1,7 +1,7 @@
 /**
  * How the latest proposals of this proposer ended: a limited number of records. Adding must be cheap, because every
- * proposal causes it: the entries of a proposal share what is kept, only a decree's entry is decoded then, and ids when somebody reads them. No decision
- * depends on the history.
+ * proposal causes it: the entries of a proposal share what is kept, only a decree's entry is decoded then, and ids when
+ * somebody reads them. No decision depends on the history.
  */
 import { bytesEqual } from '../../shared/base/batch.ts';
 import { ENTRY_ID_BYTES, readEntryId } from '../../shared/machine/entry.ts';

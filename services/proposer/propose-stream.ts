@@ -1,7 +1,7 @@
 /**
  * Streams of proposals: many in a message, pipelined, all of one session. The values of a message stay together up
- * to their answer, and the answers of a turn leave together, as ranges. A message keeps its permit until all its proposals are answered, and a client that does not read its answers
- * is not read from (R14).
+ * to their answer, and the answers of a turn leave together, as ranges. A message keeps its permit until all its
+ * proposals are answered, and a client that does not read its answers is not read from (R14).
  */
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';

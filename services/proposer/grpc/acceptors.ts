@@ -1,8 +1,8 @@
 /**
  * Sessions with the acceptors: one stream to each.
  *
- * A message to several acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind takes
- * no more Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
+ * A message to several acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind
+ * takes no more Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import { everyBeat } from '../../../shared/base/ticker.ts';

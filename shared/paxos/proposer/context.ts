@@ -119,7 +119,7 @@ export interface Proposal {
   retry: boolean;
   /** It left this proposer: whatever happens now, its outcome is unknown until it is answered. */
   sent: boolean;
-  /** What the leader's session table says. The caller is told once the slots are chosen, which confirms what the table was fed. */
+  /** What the leader's session table says. It is told once the slots are chosen, confirming what the table was fed. */
   due: Answer | undefined;
   /** It was forwarded twice already, so it goes no further. */
   readonly relayed: boolean;
