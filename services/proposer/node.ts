@@ -29,7 +29,6 @@ import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
 import { OwnSessions } from './own-sessions.ts';
-import { Thrift } from './thrift.ts';
 
 export interface ProposerNodeOptions {
   readonly self: Owner;
@@ -89,7 +88,6 @@ export class ProposerNode {
   readonly #timing: Timing;
   readonly #delays: Delays;
   readonly #ticker: Ticker;
-  #thrift: Thrift;
   /** What is to be done when the machine has taken each new configuration. */
   readonly #onConfigured: (() => void)[] = [];
   /** What the machine adds to its time limits. */
@@ -109,7 +107,6 @@ export class ProposerNode {
     this.#inbox = this.#makeInbox();
     this.#delays = new Delays(timing, machine.silenceMsMin);
     this.#ticker = new Ticker(clock, Math.min(TICK_MS, heartbeatMs), heartbeatMs, () => this.#tick());
-    this.#thrift = this.#makeThrift();
     this.history = new History(options.history);
     this.intake = new Intake({ clock, post: this.post.bind(this), stoppedBecause, proposalsMax });
     this.ownSessions = new OwnSessions({ intake: this.intake, clock, soon: ports.soon, newId, openMs });
@@ -121,10 +118,9 @@ export class ProposerNode {
 
   post(event: ProposerEvent): void {
     const { clock } = this.#ports;
-    if (event.kind === 'acceptor') {
+    if (event.kind === 'acceptor')
       this.#delays.fromAcceptor(event.from, event.message, this.machine.quorum, clock.now());
-      this.#thrift.heard(event.from, event.message);
-    } else if (event.kind === 'peer') this.#delays.fromPeer(event.from, event.message, clock.now());
+    else if (event.kind === 'peer') this.#delays.fromPeer(event.from, event.message, clock.now());
     else if (event.kind === 'finish' && !this.#takesGapFill()) return;
     this.#inbox.post(event);
   }
@@ -147,8 +143,6 @@ export class ProposerNode {
   reconfigure(quorum: QuorumSystem, connect: () => void): void {
     this.#onConfigured.push(() => {
       this.#delays.forgetAcceptors();
-      this.#thrift.stop();
-      this.#thrift = this.#makeThrift();
       connect();
     });
     this.#inbox.post({ kind: 'configured', quorum });
@@ -165,7 +159,6 @@ export class ProposerNode {
 
   stop(): void {
     this.#ticker.stop();
-    this.#thrift.stop();
     this.#inbox.stop();
   }
 
@@ -205,12 +198,6 @@ export class ProposerNode {
     return true;
   }
 
-  #makeThrift(): Thrift {
-    const { clock, toAcceptor: send, onTurnEnd: flush, trace } = this.#ports;
-    const isTraced = (): boolean => trace?.tracer.isOn === true;
-    return new Thrift(this.machine.quorum, { clock, timing: this.#timing, send, flush, isTraced });
-  }
-
   #makeInbox(): Inbox<ProposerEvent, ProposerEffect> {
     const { clock, random, soon, trace, onTurnEnd, onFatal } = this.#ports;
     const machine = trace === undefined ? this.machine : traced(this.machine, trace);
@@ -231,12 +218,10 @@ export class ProposerNode {
 
   #perform(effect: ProposerEffect): void {
     switch (effect.kind) {
-      case 'to-acceptor': {
-        const now = this.#ports.clock.now();
-        if (effect.to === undefined) this.#delays.toAcceptors(effect.message, now);
-        this.#thrift.send(effect.to, effect.message, now);
+      case 'to-acceptor':
+        if (effect.to === undefined) this.#delays.toAcceptors(effect.message, this.#ports.clock.now());
+        this.#ports.toAcceptor(effect.to, effect.message);
         return;
-      }
       case 'to-peer':
         this.#delays.toPeer(effect.to, effect.message, this.#ports.clock.now());
         this.#ports.toPeer(effect.to, effect.message);
