@@ -52,8 +52,11 @@ class Index {
   entries = 0;
   /** The number of the next row. */
   next: number;
-  /** A command has changed it, and not yet the rows. That command may be given up, and begun again. */
-  isAhead = false;
+  /**
+   * From the rows, so the next command reads it anew: a command that may be given up has changed it, and not yet the
+   * rows; or it comes from a reader, whose snapshot may be of a state that a copy has replaced.
+   */
+  mayDiffer = false;
 
   constructor(next: number) {
     this.next = next;
@@ -90,9 +93,12 @@ export type DeadlineOf = (id: bigint, lease: Lease) => number;
 
 /** For readers. They may see the renewals of a command that is chosen, and not yet applied to its end. */
 export function* deadlines(rows: ReadableRows, cache: Cache): Steps<DeadlineOf> {
-  const index = (cache.kept as Index | undefined) ?? (yield* readIndex(rows));
+  const kept = cache.kept as Index | undefined;
+  const { next } = endsOf(rows);
+  // An install leaves an empty queue, and the index of the state before it.
+  const index = kept !== undefined && next > 0 && kept.next >= next ? kept : yield* readIndex(rows);
   // A command may have kept a newer one meanwhile.
-  cache.kept ??= index;
+  cache.kept ??= Object.assign(index, { mayDiffer: true });
   return (id, { deadline }) => Math.max(deadline, index.last.get(keyOf(id))?.deadline ?? 0);
 }
 
@@ -114,7 +120,7 @@ export class Renewals {
   *open(): Steps<void> {
     if (this.#index !== undefined) return;
     const kept = this.#cache.kept as Index | undefined;
-    const isCurrent = kept?.isAhead === false && kept.next === endsOf(this.#rows).next;
+    const isCurrent = kept?.mayDiffer === false && kept.next === endsOf(this.#rows).next;
     this.#cache.kept = this.#index = isCurrent ? kept : yield* readIndex(this.#rows);
   }
 
@@ -140,7 +146,7 @@ export class Renewals {
     for (let i = 0; i < key.length; i++) row.setUint16(at + 2 * i, key.charCodeAt(i));
     row.setFloat64(at + ID_BYTES, ttl);
     row.setFloat64(at + ID_BYTES + 8, deadline);
-    index.isAhead = true;
+    index.mayDiffer = true;
     index.note(key, ttl, deadline, last);
     this.#added++;
     if (index.filling.length === ROW_ENTRIES) this.#writeRow(index);
@@ -154,7 +160,7 @@ export class Renewals {
 
   *close(): Steps<void> {
     const index = this.#index;
-    if (index?.isAhead === true) {
+    if (index?.mayDiffer === true) {
       // Faster than it has grown, and not all at once.
       for (let left = (ENTRIES_PER_LEASE + 1) * this.#added; left > 0 && index.isLong;) {
         left -= this.#dropFirst(index);
@@ -162,7 +168,7 @@ export class Renewals {
       }
       this.#writeRow(index);
       this.#rows.set(ENDS, new ByteWriter(16).varint(index.first).varint(index.next).done());
-      index.isAhead = false;
+      index.mayDiffer = false;
     }
     this.#index = undefined;
     this.#added = 0;

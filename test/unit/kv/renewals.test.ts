@@ -78,6 +78,34 @@ test.each(['at its end', 'in a pause'])(
   },
 );
 
+/** A store whose queue has one row, with a renewal of lease 1. */
+function withRenewal(ttl: number): TestStore {
+  const store = new TestStore();
+  store.grant(1, ttl);
+  store.apply({ requests: [of('renew', packIds([1n]))] });
+  return store;
+}
+
+test('a command does not go by what a reader has found in a snapshot from before a copy', () => {
+  const [replaced, copied, other] = [withRenewal(500), withRenewal(5), withRenewal(5)];
+  const cache = {};
+  atOnce(deadlines(replaced.rows, cache));
+  withCache(copied.rows, cache);
+  for (const store of [copied, other]) store.apply({ requests: [of('renew', packIds([1n]))] });
+  expect(copied.rows.equals(other.rows)).toBe(true);
+});
+
+test('a reader does not go by the renewals of a state that an install has replaced', () => {
+  const [replaced, installed] = [new TestStore(), new TestStore()];
+  const cache = {};
+  withCache(replaced.rows, cache);
+  replaced.grant(1, 500);
+  replaced.apply({ requests: [of('renew', packIds([1n]))] });
+  installed.grant(1, 5);
+  const lease = leaseOf(installed.rows, 1n)!;
+  expect(atOnce(deadlines(installed.rows, cache))(1n, lease)).toBe(lease.deadline);
+});
+
 test('while the queue is full, other leases are renewed in their rows', () => {
   const store = new TestStore();
   store.grant(1, 5);
