@@ -1,6 +1,6 @@
 /**
- * Texts that stand for keys: nothing else is looked up or compared as fast. Unlike bytes, texts lie on the heap, and one command may change
- * more than 100,000 rows. So the text of a long key is only its beginning and its digest.
+ * Texts that stand for keys: nothing else is looked up or compared as fast. Unlike bytes, texts lie on the heap, so the
+ * text of a long key is only its beginning and its digest.
  */
 import { compareBytes } from './batch.ts';
 import { joined, textOfBytes } from './bytes.ts';
