@@ -1,7 +1,7 @@
 /**
  * Sessions with the acceptors: one stream to each.
  *
- * A message to several acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind
+ * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind
  * takes no more Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
@@ -51,8 +51,8 @@ const UNREACHABLE_MS = 3 * PULSE_MS;
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
   readonly #links: readonly AcceptorLink[];
-  /** Messages of this turn, in their order. `to`: positions, as a set of bits. */
-  #gathered: { to: number; readonly message: ToAcceptor }[] = [];
+  /** Messages of this turn, in their order. */
+  #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
   #stopPulses: (() => void) | undefined;
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
@@ -75,10 +75,7 @@ export class AcceptorLinks {
 
   /** Queues a message until the end of the turn; `to` undefined is for all. */
   send(to: number | undefined, message: ToAcceptor): void {
-    const bits = to === undefined ? -1 : 1 << to;
-    const last = this.#gathered.at(-1);
-    if (last?.message === message) last.to |= bits;
-    else this.#gathered.push({ to: bits, message });
+    this.#gathered.push({ to, message });
   }
 
   /** Sends what this turn gathered: neighbours for the same receivers in one frame. */
@@ -166,11 +163,11 @@ export class AcceptorLinks {
     }
   }
 
-  #transmit(to: number, messages: readonly ToAcceptor[], bytes: number): void {
+  #transmit(to: number | undefined, messages: readonly ToAcceptor[], bytes: number): void {
     let frame: Buffer | undefined;
     for (const { position, stream } of this.#links) {
       // A stream that is down loses the frame. On `acceptor-up` the machine sends again what is still open.
-      if ((to & (1 << position)) === 0 || !stream.up) continue;
+      if ((to ?? position) !== position || !stream.up) continue;
       if (stream.queuedBytes + bytes <= VALUE_QUEUE_BYTES) stream.send((frame ??= encodeToAcceptor(messages)));
       else stream.send(encodeToAcceptor(messages.filter(({ kind }) => kind !== 'accept')));
     }
