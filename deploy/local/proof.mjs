@@ -51,9 +51,10 @@ function partsOf(rehearse, work) {
   return [
     [{ name: 'chaos on real processes, 20 minutes', args: [...chaos, '--seconds', '1200'] }],
     [
-      { name: 'every state of the small worlds', args: ['dist/test/model/main.js'] },
-      { name: 'every planted fault', args: [sim, '--planted'] },
+      // First, because a new bug shows here soonest.
       { name: '10,000 seeds', args: [sim, '--seeds', '10000'] },
+      { name: 'every planted fault', args: [sim, '--planted'] },
+      { name: 'every state of the small worlds', args: ['dist/test/model/main.js'] },
     ],
   ];
 }
