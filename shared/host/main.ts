@@ -7,6 +7,7 @@ import type { commonSettings } from './settings.ts';
 import { loadConfig } from '../process/config/load.ts';
 import type { Loaded } from '../process/config/load.ts';
 import type { RolePorts, RunningRole } from './host.ts';
+import { tuneEngine } from '../process/engine.ts';
 import { EXIT, exitProcess, leaveReason, Lifecycle } from '../process/lifecycle.ts';
 import { createLogger } from '../process/telemetry/logger.ts';
 import { queueDirectWrites, standardError, standardOutput } from '../process/telemetry/output.ts';
@@ -24,6 +25,7 @@ export interface RoleProgram<S extends RoleSettings> {
 
 /** Reads the configuration, starts the role, and ends it in order when the process is asked to end. */
 export function runRole<S extends RoleSettings>({ role, summary, settings, start }: RoleProgram<S>): void {
+  tuneEngine();
   runMain(async () => {
     const { config, shown, warnings } = configure(settings, `synod-${role}`, summary);
     const common: z.output<RoleSettings> = config;

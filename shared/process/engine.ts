@@ -1,0 +1,14 @@
+/** Sets V8 up for a role: a long-lived program with a small heap, whose work is spread over many functions. */
+import { setFlagsFromString } from 'node:v8';
+
+export function tuneEngine(): void {
+  // Large values lie outside the heap but count towards its growth, so a small heap would be collected whole every few writes.
+  setFlagsFromString('--heap-growing-percent=300');
+  // Maglev, the quick one of the two optimising compilers, comes with Node 22.
+  if (parseInt(process.versions.node) < 22) return;
+  // Most functions run once for each batch. By default they would stay slow for minutes under a light load, and then all take
+  // the slow compiler's time at once.
+  setFlagsFromString('--invocation-count-for-feedback-allocation=2');
+  setFlagsFromString('--invocation-count-for-maglev=50');
+  setFlagsFromString('--invocation-count-for-turbofan=30000');
+}
