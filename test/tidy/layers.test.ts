@@ -17,6 +17,7 @@ const LAYERS = [
   ['replica', 'rpc'],
   ['host'],
   ['client'],
+  ['backup'],
   ['ops'],
 ];
 const BELOW: Readonly<Record<string, readonly string[]>> = Object.fromEntries(

@@ -1,0 +1,91 @@
+/** A backup in a folder. Only its owner reads the files. */
+import { createReadStream } from 'node:fs';
+import { readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { diskErrorCode } from '../../base/disk.ts';
+import { SynodError } from '../../base/errors.ts';
+import { isNoMatter } from '../../base/no-matter.ts';
+import { folderError } from '../../process/disk-error.ts';
+import { makeFolder, replaceFileWith, syncFolder } from '../../process/files.ts';
+import type { Content, StoredFile, Target } from './port.ts';
+
+const DRAFT = '.synod-draft.';
+const READ_BYTES = 1024 * 1024;
+
+export function folderTarget(path: string): Target {
+  const folder = resolve(path);
+  let prepared: Promise<void> | undefined;
+
+  /** The system's errors get a text for people. Those of a file's content stay what they are. */
+  const failure = (what: string, error: unknown): unknown =>
+    error instanceof Error && 'syscall' in error ? folderError(`cannot ${what}`, error, folder) : error;
+
+  /** Makes the folder, and removes the drafts that a crash has left. */
+  async function prepare(): Promise<void> {
+    for (const made of makeFolder(folder)) syncFolder(dirname(made));
+    for (const name of await readdir(folder)) if (name.startsWith(DRAFT)) await rm(join(folder, name), { force: true });
+  }
+
+  return {
+    where: folder,
+
+    async put(name: string, content: Content): Promise<void> {
+      try {
+        await (prepared ??= prepare().catch((error: unknown) => {
+          prepared = undefined;
+          throw error;
+        }));
+        await replaceFileWith(join(folder, name), (file) => writeFile(file, content), join(folder, DRAFT + name));
+      } catch (error) {
+        throw failure(`write ${join(folder, name)}`, error);
+      }
+    },
+
+    async *get(name: string): AsyncIterable<Uint8Array> {
+      const file = join(folder, name);
+      try {
+        yield* createReadStream(file, { highWaterMark: READ_BYTES }) as AsyncIterable<Uint8Array>;
+      } catch (error) {
+        throw isMissing(error) ? new SynodError('NOT_FOUND', `${file} is missing`) : failure(`read ${file}`, error);
+      }
+    },
+
+    async list(): Promise<StoredFile[]> {
+      try {
+        const files: StoredFile[] = [];
+        for (const name of (await unlessMissing(readdir(folder)))?.sort() ?? []) {
+          if (name.startsWith('.') || isNoMatter(name)) continue;
+          // Retention may remove a file while somebody else lists.
+          const found = await unlessMissing(stat(join(folder, name)));
+          if (found?.isFile() === true) files.push({ name, bytes: found.size });
+        }
+        return files;
+      } catch (error) {
+        throw failure(`list ${folder}`, error);
+      }
+    },
+
+    async remove(name: string): Promise<void> {
+      try {
+        await rm(join(folder, name), { force: true });
+      } catch (error) {
+        throw failure(`remove ${join(folder, name)}`, error);
+      }
+    },
+
+    close: (): void => undefined,
+  };
+}
+
+function isMissing(error: unknown): boolean {
+  return diskErrorCode(error) === 'ENOENT';
+}
+
+async function unlessMissing<T>(asked: Promise<T>): Promise<T | undefined> {
+  try {
+    return await asked;
+  } catch (error) {
+    if (isMissing(error)) return undefined;
+    throw error;
+  }
+}
