@@ -38,24 +38,44 @@ export interface Copied extends Readonly<Fitting['counts']> {
   readonly users: readonly string[];
 }
 
-const PROGRESS_MS = 5_000;
+/** What a target needs to publish all that it has got, and what is said of that. */
+export interface Transferred {
+  readonly origin: SnapshotOrigin;
+  readonly rootPassword: string;
+  readonly fitting: Fitting;
+}
+
+export const PROGRESS_MS = 5_000;
 
 /** If it rejects, a store of Synod is as it was, unless the outcome is unknown. */
-export async function copy(
+export function copy(
   records: AsyncIterable<Recorded>,
   client: StoreClient,
   options: CopyOptions,
+  context: StoreContext,
+): Promise<Copied> {
+  return installed(
+    () => begin(client, options.replace, context.io.signal),
+    (target) => transfer(records, target, options, context),
+    context,
+  );
+}
+
+/** Opens a target, has it filled, and publishes it. After any failure it is discarded. */
+export async function installed<T extends Target>(
+  open: () => Promise<T>,
+  fill: (target: T) => Promise<Transferred>,
   context: StoreContext,
 ): Promise<Copied> {
   const { io } = context;
   io.changing?.();
   // Ctrl-C waits until what was staged is given back.
   const ended = io.undoing?.();
-  let target: Target | undefined;
+  let target: T | undefined;
   let isPublishing = false;
   try {
-    target = await begin(client, options.replace, io.signal);
-    const { origin, rootPassword, fitting } = await transfer(records, target, options, context);
+    target = await open();
+    const { origin, rootPassword, fitting } = await fill(target);
     isPublishing = true;
     const { revision, auth, withoutPassword: users } = await target.publish(origin, rootPassword);
     const login = { isOpen: !auth, keptLogin: auth && !origin.auth, users };
@@ -82,12 +102,13 @@ async function begin(client: StoreClient, replace: boolean, signal: AbortSignal)
   }
 }
 
-async function transfer(
-  records: AsyncIterable<Recorded>,
+export async function transfer(
+  records: AsyncIterable<Recorded> | Iterable<Recorded>,
   target: Target,
   options: CopyOptions,
-  { io, json }: StoreContext,
-): Promise<{ origin: SnapshotOrigin; rootPassword: string; fitting: Fitting }> {
+  context: StoreContext,
+): Promise<Transferred> {
+  const { io } = context;
   const fitting = new Fitting();
   let origin: SnapshotOrigin = { revision: 0n, auth: false };
   let root: User | undefined;
@@ -97,7 +118,7 @@ async function transfer(
       root !== undefined && (root.options?.noPassword === true || (target.isAtomic && root.password.length > 0));
     return origin.auth && !canLogIn ? options.askPassword() : '';
   };
-  let saidAt = performance.now();
+  const sayProgress = progressOf(context);
   for await (const record of records) {
     io.signal.throwIfAborted();
     if (record.$case === 'origin') origin = record.value;
@@ -106,12 +127,19 @@ async function transfer(
     if (record.$case === 'key') rootPassword ??= await passwordOfRoot();
     const taken = fitting.take(record);
     if (taken !== undefined) await target.add(taken);
-    if (performance.now() - saidAt < PROGRESS_MS) continue;
-    saidAt = performance.now();
-    const { keys, bytes } = fitting.counts;
-    io.out(json ? JSON.stringify({ progress: { keys, bytes } }) : `${countText(keys, 'key')}, ${bytesText(bytes)}`);
+    sayProgress(fitting.counts);
   }
   return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), fitting };
+}
+
+/** What it returns may be called for every key: it prints a line only now and then. */
+export function progressOf({ io, json }: StoreContext): (counts: { keys: number; bytes: number }) => void {
+  let saidAt = performance.now();
+  return ({ keys, bytes }) => {
+    if (performance.now() - saidAt < PROGRESS_MS) return;
+    saidAt = performance.now();
+    io.out(json ? JSON.stringify({ progress: { keys, bytes } }) : `${countText(keys, 'key')}, ${bytesText(bytes)}`);
+  };
 }
 
 function notEmpty({ place }: StoreContext): ClientError {
