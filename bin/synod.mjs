@@ -10,6 +10,7 @@ const PROGRAMS = {
   proposer: 'services/proposer/main.js',
   learner: 'services/learner/main.js',
   ctl: 'services/cli/main.js',
+  backup: 'services/backup/main.js',
   console: 'services/console/main.js',
   scaler: 'services/scaler/main.js',
   'may-stop': 'services/scaler/may-stop.js',
@@ -27,6 +28,7 @@ const HELP = `synod: one program for every role of a Synod cluster.
   synod proposer [settings]   takes proposals and leads logs
   synod learner [settings]    learns what is chosen, applies it, answers reads
   synod ctl COMMAND           looks at a cluster and operates it: the same as synodctl
+  synod backup --to WHERE     follows a cluster, and keeps a backup of it in a folder or in S3
   synod console [settings]    serves a web page that shows what a cluster decides, and why
   synod scaler [settings]     on Kubernetes: makes the pods of acceptors the members
   synod may-stop              on Kubernetes: waits until the scaler lets this pod's acceptor stop

@@ -39,6 +39,7 @@ import { contextOf } from './context.ts';
 import type { Context } from './context.ts';
 import { EXIT, EXIT_HELP, PartialError, errorLine, exitCodeOf, nothingDone } from './exit.ts';
 import type { Io } from './io.ts';
+import { backupCommands } from './program-backup.ts';
 import { changeCommands } from './program-change.ts';
 import { initCommand } from './program-init.ts';
 import { givenTo, storeCommands } from './program-store.ts';
@@ -120,6 +121,7 @@ export function programOf(io: Io, done: (code: number) => void): Command {
   counterCommands(program, add, cluster);
   machineCommands(program, add, cluster);
   storeCommands(program, add, io, done);
+  backupCommands(program, add, io, done, clusterOptions);
   clusterCommands(program, add, cluster);
   operatorCommands(program, add, cluster);
   traceCommand(program, add, cluster);

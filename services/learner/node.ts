@@ -33,7 +33,7 @@ import type { Comparisons } from './compare/comparison.ts';
 import { CopySource } from './copy/source.ts';
 import { COPY_LIMITS, Copying } from './copy/copying.ts';
 import type { CopyLimits, Outcome } from './copy/copying.ts';
-import type { Copy, CopyQuestion } from './copy/parts.ts';
+import type { Copy, CopyQuestion } from '../../shared/replica/parts.ts';
 import { MissingLogs } from './copy/missing.ts';
 import { Floors } from './apply/floors.ts';
 import { Defragmenter } from './trim/defragmenter.ts';

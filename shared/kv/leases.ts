@@ -84,13 +84,13 @@ export class Clock {
 
   /**
    * Ends the leases whose time is over, the oldest first. To be called after all requests, so that a renewal in the same
-   * command comes first.
+   * command comes first. None ends once the store has reached the revision `last`.
    */
-  *end(rows: WritableRows, answers: Answers, renewals: Renewals): Steps<void> {
+  *end(rows: WritableRows, answers: Answers, renewals: Renewals, last = Infinity): Steps<void> {
     const head = this.#head;
     let left = ENDED_KEYS_MAX;
     for (const { key, id } of dueUpTo(rows, head.clock)) {
-      if (left <= 0 || head.marks.length >= UNSETTLED_MAX) break;
+      if (left <= 0 || head.marks.length >= UNSETTLED_MAX || head.revision >= last) break;
       rows.delete(key);
       const lease = storedLease(rows, id);
       if (lease === undefined) continue;

@@ -77,39 +77,48 @@ export const store: StateMachine = {
     return Command.encode(readCommand(bytes)).finish();
   },
 
-  *apply(bytes, all) {
-    const command = readCommand(bytes);
-    const head = readHead(all);
-    const rows = liveRowsOf(all, head);
-    if (command.version >= 2) yield* beginCounting(rows);
-    head.round = Math.max(head.round, Number(command.round));
-    const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
-    const { version } = command;
-    const work = new Work(rows, version >= 3 ? command.budget : undefined);
-    const answers = new Answers(version, work, command.markAbove);
-    const renewals = new Renewals(rows, all.cache);
-    const state: State = { version, all, rows: work.rows, head, clock, work, answers, renewals, access: undefined };
-    const results: Result[] = [];
-    let pauseAt = PAUSE_WORK;
-    for (const request of command.requests) {
-      results.push(yield* one(state, request, results.length));
-      const isLong = answers.isTimeToPause() || work.read >= pauseAt;
-      if (!isLong && results.length % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
-      pauseAt = work.read + PAUSE_WORK;
-      yield;
-    }
-    if (clock.mayEnd) yield* clock.end(rows, answers, renewals);
-    clock.finish(version);
-    if (renewals.isOpen) yield* renewals.close();
-    writeHead(rows, head);
-    return Outcome.encode({ results, clock: clock.isMoved ? BigInt(head.clock) : 0n }).finish();
-  },
+  apply: (bytes, all) => apply(bytes, all, Infinity),
 
   /** The question is a RangeRequest. */
   read(question, rows) {
     return RangeResponse.encode(atOnce(range(liveRows(rows), readHead(rows), RangeRequest.decode(question)))).finish();
   },
 };
+
+/** For a restore: a store that does nothing more once it has reached this revision, even within a command. */
+export function storeUpTo(last: number): StateMachine {
+  return { ...store, apply: (bytes, all) => apply(bytes, all, last) };
+}
+
+function* apply(bytes: Uint8Array, all: WritableRows, last: number): Steps<Uint8Array> {
+  const command = readCommand(bytes);
+  const head = readHead(all);
+  if (head.revision >= last) return new Uint8Array(0);
+  const rows = liveRowsOf(all, head);
+  if (command.version >= 2) yield* beginCounting(rows);
+  head.round = Math.max(head.round, Number(command.round));
+  const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
+  const { version } = command;
+  const work = new Work(rows, version >= 3 ? command.budget : undefined);
+  const answers = new Answers(version, work, command.markAbove);
+  const renewals = new Renewals(rows, all.cache);
+  const state: State = { version, all, rows: work.rows, head, clock, work, answers, renewals, access: undefined };
+  const results: Result[] = [];
+  let pauseAt = PAUSE_WORK;
+  for (const request of command.requests) {
+    if (head.revision >= last) break;
+    results.push(yield* one(state, request, results.length));
+    const isLong = answers.isTimeToPause() || work.read >= pauseAt;
+    if (!isLong && results.length % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
+    pauseAt = work.read + PAUSE_WORK;
+    yield;
+  }
+  if (clock.mayEnd) yield* clock.end(rows, answers, renewals, last);
+  clock.finish(version);
+  if (renewals.isOpen) yield* renewals.close();
+  writeHead(rows, head);
+  return Outcome.encode({ results, clock: clock.isMoved ? BigInt(head.clock) : 0n }).finish();
+}
 
 function readCommand(bytes: Uint8Array): Command {
   const command = Command.decode(bytes);

@@ -80,7 +80,8 @@ export const RIGHTS: Rights = new Map([
     reach: REACH,
     sessions: ['proposer'],
     compare: ['learner'],
-    catchUp: ['learner'],
+    // A backup is made of copies, too.
+    catchUp: ['learner', 'operator'],
   }),
   ...rights(TraceServiceService, { follow: READ }),
   ...rights(FaultServiceService, { add: OPERATE, list: READ, heal: OPERATE }),
@@ -134,7 +135,7 @@ function refusal(allowed: string, caller: Caller, isForOperators: boolean): Syno
 /** Whether a method changes the cluster itself: such calls are logged. */
 export function isOperation(path: string): boolean {
   const roles = RIGHTS.get(path);
-  return roles?.includes('operator') === true && !roles.includes('client');
+  return roles?.includes('operator') === true && !roles.includes('learner');
 }
 
 function rights<S extends Methods>(

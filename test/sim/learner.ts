@@ -9,7 +9,7 @@ import type { CounterList } from '../../shared/machine/counters.ts';
 import { endedBy, retention } from '../../shared/machine/retention.ts';
 import type { Comparisons } from '../../services/learner/compare/comparison.ts';
 import type { CopyRequest } from '../../services/learner/copy/source.ts';
-import type { Copy, CopyPart } from '../../services/learner/copy/parts.ts';
+import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
 import { LearnerNode, type LearnerNodePorts } from '../../services/learner/node.ts';
 import { LearnerTrace } from '../../services/learner/trace.ts';
 import { isNewer, quorumOf, type Configuration } from '../../shared/membership/configuration.ts';

@@ -100,7 +100,7 @@ async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, co
   return { ...copied, refused: [...copied.refused, ...unread] };
 }
 
-async function copyOptionsOf(
+export async function copyOptionsOf(
   { replace = false, rootPasswordFile }: ReplaceOptions,
   io: Io,
   logins: readonly StorePlace['user'][],
@@ -137,7 +137,7 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
   return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS, mayBeEtcd: true };
 }
 
-function report(copied: Copied, { io, json }: StoreContext): number {
+export function report(copied: Copied, { io, json }: StoreContext): number {
   for (const line of json ? [JSON.stringify(copied)] : linesOf(copied).map((each) => showLine(each))) io.out(line);
   return copied.refused.length === 0 ? OK : EXIT.refused;
 }

@@ -21,7 +21,7 @@ import { RELIST } from '../restore/relist.ts';
 import type { Relisted } from '../restore/relist.ts';
 import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
-import { isLocal, undoCluster, writeCluster } from '../restore/write.ts';
+import { copying, isLocal, undoCluster, writeCluster } from '../restore/write.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { shellName, shellText, showName } from '../../../shared/ops/text.ts';
 
@@ -68,7 +68,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
       for (const line of [...holdings(folder, identity, source), '', ...missing(plan, options)]) io.out(line);
     if (options.yes !== true) await confirm(plan, io);
     io.changing?.();
-    await writeCluster(plan, source, learner, io);
+    await writeCluster(plan, copying(source), learner, io);
     if (isJson) io.out(JSON.stringify(resultOf(plan, learner, identity, source)));
     else for (const line of ['', ...next(plan, learner)]) io.out(line);
     return EXIT.ok;
@@ -202,7 +202,7 @@ async function confirm({ cluster }: Plan, io: Io): Promise<void> {
     throw new SynodError('CANCELLED', 'that is not the id of the new cluster; nothing was written');
 }
 
-function next(plan: Plan, learner: number): string[] {
+export function next(plan: Plan, learner: number): string[] {
   const { into, cluster, acceptors, quorum } = plan;
   const learners = learner > USUAL.learner ? ` --learners ${learner}` : '';
   const start = isLocal(plan, learner)

@@ -23,12 +23,16 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
   return new Map([...ends].map(([log, end]) => [log, isStoreLog(log) ? end + ENTRIES : end]));
 }
 
-/** `store` must know the state machine of stores. `ends`: where its logs end now. */
-export function skipRevisions(store: Replica, ends: ReadonlyMap<string, number>): void {
+/** `store` must know the state machine of stores. `ends`: where its logs end now. `reached`: see `Filled`. */
+export function skipRevisions(store: Replica, ends: ReadonlyMap<string, number>, reached?: ReadonlyMap<string, number>): void {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
     const { revision } = store.view(log, readHead);
-    const requests = [{ request: { $case: 'install', value: { unixMs: BigInt(Date.now()) } } } as const];
+    const later = reached?.get(log);
+    const requests = [
+      ...(later === undefined ? [] : [{ request: { $case: 'begin', value: BigInt(later) } } as const]),
+      { request: { $case: 'install', value: { unixMs: BigInt(Date.now()) } } } as const,
+    ];
     const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
     appendCommands(store, log, first, [payload]);
     if (store.view(log, readHead).compacted <= revision)

@@ -29,7 +29,7 @@ import { openFolder } from '../../../shared/process/disk.ts';
 import { isIncomplete, makeFolder, replaceFile } from '../../../shared/process/files.ts';
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../../shared/process/folder-lock.ts';
-import { reasonOf } from '../../../shared/replica/lmdb/data-file.ts';
+import { fillAndClose } from '../../../shared/replica/lmdb/fill.ts';
 import { WriteFailure } from '../../../shared/replica/lmdb/rows.ts';
 import { asLeftOut, openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
@@ -53,11 +53,20 @@ const LOCAL_ID = /^[0-9a-f]{32}$/;
 const CLUSTER_FILE = 'cluster.json';
 const PART_BYTES = 1024 * 1024;
 
+/** What the learner of the new cluster holds. */
+export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted'> {
+  /** By log: a revision that a store is known to have reached later. */
+  readonly reached?: ReadonlyMap<string, number>;
+}
+
+/** Makes the learner's store in its empty folder, puts the logs into it, and closes it. */
+export type Fill = (folder: string, identity: StoreIdentity) => Promise<Filled>;
+
 /**
  * Makes the folders of all acceptors and of the learner. Every folder is held until all is done, so that nobody else writes or starts
  * there. What it made is removed again where it fails; what others made meanwhile is not.
  */
-export async function writeCluster(plan: Plan, source: Source, learner: number, io: Pick<Io, 'making'>): Promise<void> {
+export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: Pick<Io, 'making'>): Promise<void> {
   const members = foldersOf(plan, learner);
   const folders = [...members.acceptors.values(), members.learner];
   const locks: FolderLock[] = [];
@@ -73,7 +82,7 @@ export async function writeCluster(plan: Plan, source: Source, learner: number, 
     hasBegun = true;
     await io.making?.(folders);
     for (const folder of folders) replaceFile(join(folder, INCOMPLETE), '');
-    await writeAll(plan, source, learner);
+    await writeAll(plan, fill, learner);
     for (const folder of folders) {
       const disk = await openFolder(folder);
       await disk.remove(INCOMPLETE);
@@ -98,8 +107,10 @@ export function undoCluster(folders: readonly string[]): string | undefined {
   return undefined;
 }
 
-async function writeAll(plan: Plan, source: Source, learner: number): Promise<void> {
+async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> {
   const folders = foldersOf(plan, learner);
+  const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
+  const source = await fill(folders.learner, identity);
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   const incarnation = randomBytes(8).toString('hex');
   const remembered = new Map<number, Remembered>();
@@ -110,8 +121,7 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
     const record = await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation });
     remembered.set(id, record);
   }
-  const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
-  await writeLearner(folders.learner, identity, { disks, remembered }, source);
+  await finishLearner(folders.learner, identity, { disks, remembered }, source);
   if (isLocal(plan, learner)) writeClusterFile(plan);
 }
 
@@ -122,16 +132,27 @@ export function isLocal({ cluster, acceptors, quorum }: Plan, learner: number): 
 }
 
 /** The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew. */
-async function writeLearner(
+async function finishLearner(
   folder: string,
   identity: StoreIdentity,
   { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
-  source: Source,
+  { ends, relisted, reached }: Filled,
 ): Promise<void> {
-  await fillAndClose(await openReplica({ folder, identity }), async (store) => {
+  const machineOf = withStores(machinesByLog(MACHINES));
+  await fillAndClose(await openReplica({ folder, identity, machineOf }), async (store) => {
     store.known.keepRoster(disks);
     for (const [id, memory] of remembered) store.known.remember(id, memory);
+    skipRevisions(store, ends, reached);
+    dropLimitCommands(store, ends);
+    writeList(store, relisted);
     await store.save();
+  });
+}
+
+/** Takes the logs of another learner. The copies are compared without state machines, as the source is read. */
+export function copying(source: Source): Fill {
+  return async (folder, identity) => {
+   await fillAndClose(await openReplica({ folder, identity }), async (store) => {
     for (const [log, end] of source.ends)
       try {
         await copyLog(source, store, log, end);
@@ -147,41 +168,12 @@ async function writeLearner(
         );
       }
   });
-  // The copies were compared without state machines, as the source is read.
-  await fillAndClose(
-    await openReplica({
-      folder,
-      identity,
-      machineOf: withStores(machinesByLog(MACHINES)),
-    }),
-    async (store) => {
-      skipRevisions(store, source.ends);
-      dropLimitCommands(store, source.ends);
-      writeList(store, source.relisted);
-      await store.save();
-    },
-  );
+  return source;
+  };
 }
 
 function isOfNewDisk(error: unknown): boolean {
   return error instanceof WriteFailure || (error instanceof Error && isOfNewDisk(error.cause));
-}
-
-/** Fills the store, and closes it. */
-async function fillAndClose(store: Replica, fill: (store: Replica) => Promise<void>): Promise<void> {
-  // A commit that fails, as on a full disk, is heard of only so: what waits for it in LMDB may never end, nor does the closing then.
-  let fail: (error: unknown) => void = () => undefined;
-  const failed = new Promise<never>((_, reject) => (fail = reject));
-  failed.catch(() => undefined);
-  const hear = (error: unknown): void => {
-    void reasonOf(error).then(fail);
-  };
-  process.on('unhandledRejection', hear);
-  try {
-    await Promise.race([failed, fill(store)]);
-  } finally {
-    await Promise.race([failed, store.close()]).finally(() => process.off('unhandledRejection', hear));
-  }
 }
 
 /**
@@ -208,7 +200,7 @@ async function copyLog(source: Source, to: Replica, log: string, end: number): P
 }
 
 /** Takes the rows of a log. Their checksums are checked, and the digest at the end. */
-async function copyRows({ store, ends }: Source, to: Replica, log: string): Promise<void> {
+export async function copyRows({ store, ends }: Pick<Source, 'store' | 'ends'>, to: Replica, log: string): Promise<void> {
   // This drops old entries that are damaged.
   for (const _pause of store.check(log));
   const source = store.copyOut(log);

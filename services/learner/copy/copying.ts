@@ -16,8 +16,8 @@ import type { CatchUpHeader } from '../../../shared/wire/gen/synod/v1/learner.ts
 import { NO_SPACE } from '../apply/backlog.ts';
 import { SWEPT_ROWS } from '../apply/disk.ts';
 import type { Applier } from '../apply/applier.ts';
-import { Parts, readChosen } from './parts.ts';
-import type { Copy, CopyQuestion } from './parts.ts';
+import { Parts, readChosen } from '../../../shared/replica/parts.ts';
+import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
 import type { StoppedLogs } from '../stopped.ts';
 import type { Waiting } from '../waiting.ts';
 

@@ -10,9 +10,9 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import { NOTHING, writeBallot } from '../../../shared/wire/codec/fields.ts';
 import type { Applier } from '../apply/applier.ts';
 import { STALL_MS } from './copying.ts';
-import { addRows } from './parts.ts';
+import { addRows } from '../../../shared/replica/parts.ts';
 import type { CopyingPorts, CopyLimits } from './copying.ts';
-import type { CopyPart, CopyQuestion } from './parts.ts';
+import type { CopyPart, CopyQuestion } from '../../../shared/replica/parts.ts';
 import type { StoppedLogs } from '../stopped.ts';
 
 const SERVED_MAX = 8;

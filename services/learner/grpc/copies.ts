@@ -1,6 +1,6 @@
 /** Copies of logs between learners, as gRPC streams. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Copy, CopyPart, CopyQuestion } from '../copy/parts.ts';
+import type { Copy, CopyPart, CopyQuestion } from '../../../shared/replica/parts.ts';
 import { STALL_MS } from '../copy/copying.ts';
 import type { LearnerNode } from '../node.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';

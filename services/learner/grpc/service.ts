@@ -83,7 +83,7 @@ export function learnerService(parts: ServiceParts): ServedService {
     sessions: (request, call) => counted(metrics, 'sessions', sessionTables.send(proposer(request, call), call)),
     compare: (stream) => peers.serve(stream),
     catchUp: (request, call) => {
-      checkHeader(readHeader(request.header), expected, ['learner'], call);
+      checkHeader(readHeader(request.header), expected, ['learner', 'client'], call);
       return serveCopy(copies, request, call);
     },
   });

@@ -41,7 +41,7 @@ import { ProposerLinks } from './proposers.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from '../serve/machines.ts';
 import { LearnerMetrics } from '../metrics.ts';
-import { loadMachines } from './own-machines.ts';
+import { loadMachines } from '../../../shared/host/own-machines.ts';
 import { Peers } from './peers.ts';
 import { Reads } from '../serve/reads.ts';
 import { learnerService } from './service.ts';

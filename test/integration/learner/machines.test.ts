@@ -10,7 +10,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import { Machines } from '../../../services/learner/serve/machines.ts';
-import { loadMachines } from '../../../services/learner/grpc/own-machines.ts';
+import { loadMachines } from '../../../shared/host/own-machines.ts';
 import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { endedKey } from '../../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';

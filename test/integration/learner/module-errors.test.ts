@@ -41,7 +41,7 @@ function run(afterwards: string): { status: number | null; stdout: string } {
     import { assert } from ${built('shared/base/assert.js')};
     import { connect } from ${built('shared/client/index.js')};
     import { tracked } from ${built('shared/process/lifecycle.js')};
-    import { loadMachines } from ${built('services/learner/grpc/own-machines.js')};
+    import { loadMachines } from ${built('shared/host/own-machines.js')};
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
     const lifecycle = new Lifecycle({ log, graceMs: 1, leave: () => undefined });
     lifecycle.install();

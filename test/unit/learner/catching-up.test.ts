@@ -11,7 +11,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import type { Copy, CopyQuestion } from '../../../services/learner/copy/parts.ts';
+import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';

@@ -4,7 +4,7 @@ import { expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Copying } from '../../../services/learner/copy/copying.ts';
 import type { CopyingPorts } from '../../../services/learner/copy/copying.ts';
-import type { Copy, CopyQuestion } from '../../../services/learner/copy/parts.ts';
+import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 /** The ports of a learner that has no log yet. */

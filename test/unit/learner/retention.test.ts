@@ -11,7 +11,7 @@ import { retention } from '../../../shared/machine/retention.ts';
 import { Session } from '../../../shared/machine/session.ts';
 import { Copying } from '../../../services/learner/copy/copying.ts';
 import type { CopyingPorts } from '../../../services/learner/copy/copying.ts';
-import type { CopyPart } from '../../../services/learner/copy/parts.ts';
+import type { CopyPart } from '../../../shared/replica/parts.ts';
 import { Retention } from '../../../services/learner/trim/retention.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import type { LearnerNodePorts } from '../../../services/learner/node.ts';

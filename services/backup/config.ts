@@ -1,0 +1,42 @@
+/** The settings of the follower that writes a backup. */
+import * as z from 'zod';
+import { DEFAULT_PORT_BASE } from '../../shared/client/local-ports.ts';
+import { commonSettings } from '../../shared/host/settings.ts';
+import { duration, integer, optional, text } from '../../shared/process/config/values.ts';
+import { IDLE_MS } from './follower.ts';
+
+const DAY_MS = 24 * 3_600_000;
+
+const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
+
+export const backupSettings = z
+  .object({
+    to: text({ describe: 'where the backup is kept: a folder, or s3://BUCKET/PREFIX', form: 'WHERE' }),
+    'key.file': file('the key that encrypts the backup'),
+    keep: duration({ describe: 'how far back the backup reaches at least', default: '3d', max: 3_650 * DAY_MS }),
+    interval: duration({ describe: 'the time between two segments', default: '1s', min: 10, max: IDLE_MS }),
+    'snapshot.interval': duration({
+      describe: 'the longest time between two snapshots; one comes sooner if the segments since the last outweigh it',
+      ...{ default: '1d', min: 100, max: 365 * DAY_MS },
+    }),
+    endpoints: optional(
+      text({ describe: 'the learners, as for synodctl: learner=HOST:PORT or learner=dns:HOST:PORT', form: 'LIST' }),
+    ),
+    'port.base': integer({
+      describe: 'without endpoints: the local cluster on this port base',
+      ...{ default: String(DEFAULT_PORT_BASE), min: 1_024, max: 63_900 },
+    }),
+    'tls.ca': file('the authorities that sign the certificates of members'),
+    'tls.cert': file("an operator's certificate"),
+    'tls.key': file('its private key'),
+    secret: optional(text({ describe: "for another user's local cluster: its secret", secret: true })),
+    'log.level': commonSettings['log.level'],
+    'stop.grace': commonSettings['stop.grace'],
+  })
+  .superRefine((config, context) => {
+    if ((config['tls.cert'] === undefined) !== (config['tls.key'] === undefined))
+      context.addIssue({
+        code: 'custom',
+        message: 'a certificate and its key belong together: give both --tls-cert and --tls-key, or neither',
+      });
+  });

@@ -1,0 +1,345 @@
+/**
+ * Writes a backup. In each round it lists the logs of one learner, and writes what is new in them as a segment. It asks
+ * as a learner that is behind would, but nobody counts it as a voter or a holder, and nobody waits for it.
+ */
+import type { Clock } from '../../shared/base/clock.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { isProbeLog } from '../../shared/base/limits.ts';
+import type { Log } from '../../shared/base/log.ts';
+import { sleep } from '../../shared/base/retry.ts';
+import { segmentName } from '../../shared/backup/catalog.ts';
+import { isLost, writeFile } from '../../shared/backup/file.ts';
+import type { Frame } from '../../shared/backup/file.ts';
+import { LABEL, readLabel, writeLabel } from '../../shared/backup/label.ts';
+import type { Target } from '../../shared/backup/target.ts';
+import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
+import { newId } from '../../shared/process/clock.ts';
+import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
+import { framesOf } from './learner.ts';
+import type { Learner, Listing } from './learner.ts';
+import { FILE_WEIGHT, resume } from './resume.ts';
+import type { Position } from './resume.ts';
+import { prune } from './retention.ts';
+import { takeSnapshot } from './snapshot.ts';
+import type { Snapshot } from './snapshot.ts';
+
+export interface FollowerPorts {
+  readonly target: Target;
+  /** For each learner, what opens a connection to it. Asked again after each failure. */
+  readonly findLearners: () => Promise<readonly (() => Learner)[]>;
+  readonly log: Log;
+  readonly clock: Clock;
+  readonly unixMs: () => number;
+}
+
+export interface FollowerSettings {
+  readonly intervalMs: number;
+  readonly snapshotMs: number;
+  readonly keepMs: number;
+}
+
+/** While nothing happens, an empty segment says so this often. Milliseconds. */
+export const IDLE_MS = 10_000;
+/** Every so many segments name the ends of all logs, so a restart reads no more than these. */
+const ALL_ENDS_EVERY = 64;
+/** A snapshot is due when the segments since the last one weigh twice as much as that, and at least this. */
+const WEIGHT_MIN = 64 * 1024 * 1024;
+/** With very many logs, to list them takes at most this part of a learner's time. */
+const LISTING_PART = 0.1;
+
+/** No further round would help. */
+class Refusal extends SynodError {}
+
+export class Follower {
+  /** Since the start. */
+  readonly counts = { segments: 0, snapshots: 0, gaps: 0, failures: 0 };
+  readonly #ports: FollowerPorts;
+  readonly #settings: FollowerSettings;
+  readonly #writer = newId();
+  readonly #stop = new AbortController();
+  /** Empty until the target is taken. */
+  #cluster = '';
+  #position: Position = { number: 0, ends: undefined, base: undefined, restorableAt: undefined };
+  #learner: Chosen | undefined;
+  /** Whether the next round goes to the next learner. */
+  #mustMove = true;
+  /** Counts all moves to another learner, and the rounds that have failed in a row. */
+  #turn = 0;
+  #tried = 0;
+  #listingMs = 0;
+  #writtenAt = -Infinity;
+  /** The snapshot that is being written, or that waits for the segment that completes it. */
+  #snapshot: { readonly learner: Learner; taken?: Snapshot } | undefined;
+  #snapshotAfter = -Infinity;
+  /** Snapshots and retention, one after the other. Rounds go on meanwhile. */
+  #background: Promise<void> = Promise.resolve();
+
+  constructor(ports: FollowerPorts, settings: FollowerSettings) {
+    this.#ports = ports;
+    this.#settings = settings;
+  }
+
+  /** The id of the cluster; undefined until a learner has answered, and the target is taken. */
+  get cluster(): string | undefined {
+    return this.#cluster === '' ? undefined : this.#cluster;
+  }
+
+  /** The time of the newest point that can be restored, in milliseconds since 1970; undefined if there is none. */
+  get restorableAt(): number | undefined {
+    return this.#position.restorableAt;
+  }
+
+  /** Resolves once the signal has come. Rejects if the target is not this follower's, or the settings are wrong. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#ports;
+    const stop = (): void => {
+      this.#stop.abort();
+      this.#learner?.connected.close();
+      this.#dropSnapshot();
+    };
+    signal.addEventListener('abort', stop);
+    try {
+      while (!signal.aborted) {
+        const began = clock.now();
+        // The next learner is asked at once, unless all have just failed.
+        if (!(await this.round()) && this.#tried <= (this.#learner?.among ?? 0)) continue;
+        const pauseMs = Math.max(this.#settings.intervalMs, Math.min(IDLE_MS, this.#listingMs / LISTING_PART));
+        await sleep(clock, Math.max(0, began + pauseMs - clock.now()), signal);
+      }
+    } finally {
+      stop();
+      await this.#background;
+    }
+  }
+
+  /** Resolves when no snapshot and no retention is under way. */
+  settled(): Promise<void> {
+    return this.#background;
+  }
+
+  /** Writes one segment, if one is due. False if that failed; the next round then asks another learner. Rejects as `run`. */
+  async round(): Promise<boolean> {
+    try {
+      const { open, connected, among } = await this.#connect();
+      if (this.#cluster === '') await this.#takeTarget(await connected.cluster());
+      // Once all learners have been tried, a log that is in trouble everywhere must not hold up the others.
+      const isSnapshotDue = this.#isSnapshotDue();
+      await this.#follow(connected, this.#tried < among && among > 1, isSnapshotDue);
+      // It has the number of the segment that was just written.
+      if (isSnapshotDue) this.#beginSnapshot(open());
+      this.#tried = 0;
+      return true;
+    } catch (error) {
+      if (this.#stop.signal.aborted) return false;
+      if (!(error instanceof SynodError) || error instanceof Refusal || (this.#cluster === '' && isWrongSetup(error)))
+        throw error;
+      this.#fail('a segment could not be written', error);
+      this.#tried++;
+      this.#mustMove = true;
+      return false;
+    }
+  }
+
+  #fail(what: string, error: SynodError): void {
+    this.counts.failures++;
+    this.#ports.log.warn({ learner: this.#learner?.connected.address, error: error.message }, what);
+  }
+
+  async #connect(): Promise<Chosen> {
+    if (this.#learner !== undefined && !this.#mustMove) return this.#learner;
+    this.#learner?.connected.close();
+    const all = await this.#ports.findLearners();
+    const open = all[this.#turn++ % all.length];
+    if (open === undefined || this.#stop.signal.aborted) throw new SynodError('UNAVAILABLE', 'no learner is known');
+    this.#mustMove = false;
+    return (this.#learner = { open, connected: open(), among: all.length });
+  }
+
+  async #takeTarget(cluster: string): Promise<void> {
+    const { target, log } = this.#ports;
+    const { first, position } = await resume(target, cluster, (what) => {
+      log.warn({ what }, 'a file of the backup is lost');
+    });
+    await writeLabel(target, { cluster, writer: this.#writer, first });
+    this.#position = position;
+    this.#cluster = cluster;
+    log.info({ cluster, to: target.where, segment: position.number }, 'following');
+  }
+
+  /** Also notices a target that was emptied, or is no longer mounted. */
+  async #requireOwnTarget(): Promise<void> {
+    const { target } = this.#ports;
+    const { writer } = await readLabel(target).catch((error: unknown) => {
+      throw isLost(error) ? new Refusal('FAILED_PRECONDITION', `the backup is no longer there: ${error.message}`) : error;
+    });
+    if (writer !== this.#writer)
+      throw new Refusal('FAILED_PRECONDITION', `another follower has taken over ${target.where} (${LABEL}): run only one`);
+  }
+
+  /** `isChoosy`: rejects if another learner may have more. */
+  async #follow(learner: Learner, isChoosy: boolean, mustWrite: boolean): Promise<void> {
+    const { clock, unixMs, log } = this.#ports;
+    const position = this.#position;
+    // Only a listing that is later than the snapshot knows of the logs that ended while it was taken.
+    const taken = this.#snapshot?.taken;
+    const began = clock.now();
+    const listing = await learner.list(this.#cluster);
+    const time = unixMs();
+    this.#listingMs = clock.now() - began;
+    const logs = listing.logs.filter(({ log: name, applied }) => applied > 0 && !isProbeLog(name));
+    const { ends } = position;
+    const endOf = (name: string): number => ends?.get(name) ?? 0;
+    const applied = new Map(logs.map((each) => [each.log, each.applied]));
+    const behind = ends && (await this.#behind(learner, applied, ends));
+    // The rows of a plain log hold all that its limits keep. Those of a state machine would hide the points before them.
+    const dropped = ends && logs.find((each) => each.first > endOf(each.log) && each.log.startsWith(MACHINE_LOG_PREFIX));
+    const doubt = listing.doubt ?? behind ?? (dropped && `it has dropped entries of log "${dropped.log}"`);
+    if (doubt !== undefined && isChoosy) throw new SynodError('UNAVAILABLE', `another learner may have more: ${doubt}`);
+    if (ends === undefined || dropped !== undefined) {
+      if (dropped !== undefined) {
+        log.warn({ log: dropped.log }, 'the backup has a gap: the learners no longer have the entries that it lacks');
+        this.counts.gaps++;
+      }
+      return this.#writeGap(time, applied);
+    }
+    const news = logs.filter((each) => each.applied > endOf(each.log));
+    const isCovered = ([name, end]: [string, number]): boolean =>
+      !ends.has(name) || Math.max(endOf(name), applied.get(name) ?? 0) >= end;
+    const completes = taken !== undefined && [...taken.ends].every(isCovered) ? taken : undefined;
+    const isIdle = news.length === 0 && completes === undefined && !mustWrite;
+    if (!isIdle || clock.now() - this.#writtenAt >= IDLE_MS) await this.#writeSegment(learner, { time, news, ends, completes });
+  }
+
+  /** Forgets the logs that were ended. Returns in which other one the learner is behind the backup, if in any. */
+  async #behind(learner: Learner, applied: ReadonlyMap<string, number>, ends: Map<string, number>): Promise<string | undefined> {
+    let behind: string | undefined;
+    for (const [log, end] of ends)
+      if (!applied.has(log) && (await learner.isEnded(this.#cluster, log))) ends.delete(log);
+      else if ((applied.get(log) ?? 0) < end) behind = `it is behind the backup in log "${log}"`;
+    return behind;
+  }
+
+  async #writeGap(time: number, ends: Map<string, number>): Promise<void> {
+    const position = this.#position;
+    // For good, even if the write seems to fail: the file may be there.
+    position.ends = undefined;
+    position.base = undefined;
+    this.#dropSnapshot();
+    const index = { cluster: this.#cluster, ends: [...ends], hasAllEnds: true };
+    await this.#write({ time, isGap: true, completes: undefined }, [{ $case: 'index', value: index }]);
+    position.ends = ends;
+  }
+
+  async #writeSegment(learner: Learner, { time, news, ends, completes }: Round): Promise<void> {
+    const position = this.#position;
+    const cluster = this.#cluster;
+    const reached = new Map<string, number>();
+    let weight = FILE_WEIGHT;
+    async function* frames(): AsyncGenerator<Frame> {
+      for (const { log, first, applied } of news) {
+        const layout = first === 0 || log.startsWith(MACHINE_LOG_PREFIX) ? 0 : COPY_LAYOUT;
+        const question = { log, from: ends.get(log) ?? 0, layout, whole: false };
+        for await (const frame of framesOf(learner, cluster, question, applied)) {
+          if (frame.$case === 'header') reached.set(log, frame.value.to);
+          if (frame.$case === 'batch') weight += frame.value.values.length;
+          if (frame.$case === 'rows') for (const { value } of frame.value.rows) weight += value.length;
+          yield frame;
+        }
+      }
+      // Retention keeps the segments from a base on, so one that completes a snapshot names all ends, too.
+      const hasAllEnds = completes !== undefined || (position.number + 1) % ALL_ENDS_EVERY === 0;
+      const named = hasAllEnds ? new Map([...ends, ...reached]) : reached;
+      const revisions = completes && [...completes.revisions];
+      yield { $case: 'index', value: { cluster, ends: [...named], hasAllEnds, revisions } };
+    }
+    await this.#write({ time, isGap: false, completes: completes?.number }, frames());
+    for (const [log, end] of reached) ends.set(log, end);
+    if (completes !== undefined) this.#complete(completes, time);
+    if (position.base === undefined) return;
+    position.base.weight += weight;
+    position.restorableAt = time;
+  }
+
+  async #write(
+    named: { readonly time: number; readonly isGap: boolean; readonly completes: number | undefined },
+    frames: AsyncIterable<Frame> | Iterable<Frame>,
+  ): Promise<void> {
+    await this.#requireOwnTarget();
+    await writeFile(this.#ports.target, segmentName({ ...named, number: this.#position.number + 1 }), frames);
+    this.#position.number++;
+    this.#writtenAt = this.#ports.clock.now();
+    this.counts.segments++;
+  }
+
+  #isSnapshotDue(): boolean {
+    if (this.#snapshot !== undefined || this.#ports.clock.now() < this.#snapshotAfter) return false;
+    const { base } = this.#position;
+    if (base === undefined || base.weight >= Math.max(WEIGHT_MIN, 2 * base.bytes)) return true;
+    return Math.abs(this.#ports.unixMs() - base.time) >= this.#settings.snapshotMs;
+  }
+
+  #beginSnapshot(learner: Learner): void {
+    const { target, clock } = this.#ports;
+    const after = { number: this.#position.number, ends: new Map(this.#position.ends) };
+    const snapshot: { readonly learner: Learner; taken?: Snapshot } = (this.#snapshot = { learner });
+    this.#inBackground('a snapshot could not be written', async () => {
+      const began = clock.now();
+      try {
+        snapshot.taken = await takeSnapshot(target, learner, this.#cluster, after);
+      } catch (error) {
+        if (this.#snapshot !== snapshot) return;
+        this.#snapshot = undefined;
+        // Attempts that fail take at most half of the time, and go to the learners in turn.
+        this.#snapshotAfter = 2 * clock.now() - began;
+        this.#mustMove = true;
+        throw error;
+      } finally {
+        learner.close();
+      }
+    });
+  }
+
+  #dropSnapshot(): void {
+    this.#snapshot?.learner.close();
+    this.#snapshot = undefined;
+  }
+
+  #complete({ number, bytes }: Snapshot, time: number): void {
+    const { target, log } = this.#ports;
+    this.#snapshot = undefined;
+    this.#position.base = { time, bytes, weight: 0 };
+    this.counts.snapshots++;
+    log.info({ snapshot: number, bytes }, 'a snapshot is complete');
+    this.#inBackground('old files could not be removed', async () => {
+      const files = await prune(target, this.#settings.keepMs, this.#stop.signal);
+      if (files > 0) log.info({ files }, 'old files are removed');
+    });
+  }
+
+  #inBackground(failure: string, work: () => Promise<void>): void {
+    this.#background = this.#background.then(work).catch((error: unknown) => {
+      if (!(error instanceof SynodError)) throw error;
+      this.#fail(failure, error);
+    });
+  }
+}
+
+interface Chosen {
+  readonly open: () => Learner;
+  readonly connected: Learner;
+  /** How many learners there are. */
+  readonly among: number;
+}
+
+interface Round {
+  readonly time: number;
+  /** The logs that have more than the backup. */
+  readonly news: Listing['logs'];
+  readonly ends: Map<string, number>;
+  readonly completes: Snapshot | undefined;
+}
+
+/** At the start, these mean a wrong setting, a wrong credential or a wrong target. */
+function isWrongSetup({ code }: SynodError): boolean {
+  return ['INVALID_ARGUMENT', 'FAILED_PRECONDITION', 'PERMISSION_DENIED', 'DATA_LOSS'].includes(code);
+}

@@ -1,0 +1,96 @@
+/** A learner, reached as synodctl reaches it. */
+import { SynodError } from '../../shared/base/errors.ts';
+import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { clientHeader } from '../../shared/client/client.ts';
+import { errorReader, messagesOf } from '../../shared/client/errors.ts';
+import type { TlsFiles } from '../../shared/client/index.ts';
+import { securedBy } from '../../shared/client/tls.ts';
+import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import type { Connection } from '../../shared/rpc/connection.ts';
+import type { LearnerLog } from '../../shared/wire/gen/synod/v1/learner.ts';
+import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { Learner, Listing, Question } from './learner.ts';
+
+const CALL = { timeoutMs: DEFAULT_TIMING.callMs };
+/** The checks of readiness without which what a learner lists may be old. */
+const CURRENT: readonly string[] = ['acceptors', 'lag', 'copies'];
+
+export class GrpcLearner implements Learner {
+  readonly address: string;
+  readonly #connection: Connection;
+  readonly #copies = new Set<Copy>();
+
+  constructor(address: string, tls: TlsFiles | undefined) {
+    this.address = address;
+    const options = { fromStatus: errorReader(address, 'learner'), secured: securedBy(tls, 'learner') };
+    this.#connection = connect(address, options);
+  }
+
+  async cluster(): Promise<string> {
+    const { header } = await this.#connection.unary(service.status, { header: clientHeader() }, CALL);
+    const cluster = header?.cluster ?? '';
+    // No log has this name. Whoever may take copies hears that, and all others are refused.
+    const copy = this.copy(cluster, { log: `${RESERVED_LOG_PREFIX}backup`, from: 0, layout: 0, whole: false });
+    await copy.parts.next().catch(unlessNotFound).finally(() => {
+      copy.close();
+    });
+    return cluster;
+  }
+
+  async list(cluster: string): Promise<Listing> {
+    const header = clientHeader(cluster);
+    const { process, stopped, lacking, stalled } = await this.#connection.unary(service.status, { header }, CALL);
+    if (process?.failedChecks.some((check) => CURRENT.includes(check)) === true)
+      throw new SynodError('UNAVAILABLE', `the learner at ${this.address} is not ready: ${process.notReady.join('; ')}`);
+    const logs: LearnerLog[] = [];
+    for (let more = true; more;) {
+      const request = { header, log: '', after: logs.at(-1)?.log ?? '', limit: 0, all: true };
+      const page = await this.#connection.unary(service.logs, request, CALL);
+      logs.push(...page.logs);
+      more = page.more;
+    }
+    const log = stopped[0]?.log ?? lacking[0] ?? stalled[0];
+    return { logs, doubt: log === undefined ? undefined : `log "${log}" does not go on there` };
+  }
+
+  async isEnded(cluster: string, log: string): Promise<boolean> {
+    const asked = this.#connection.unary(service.end, { header: clientHeader(cluster), log }, CALL);
+    return (await asked.catch(unlessNotFound)) === undefined;
+  }
+
+  /** It has no time limit: the pings of the connection notice a learner that is gone. */
+  copy(cluster: string, question: Question): Copy {
+    const connection = this.#connection;
+    if (connection.isClosed) throw new SynodError('CANCELLED', `the connection to ${this.address} is closed`);
+    const stream = connection.serverStream(service.catchUp, { header: clientHeader(cluster), ...question });
+    // Errors reach whoever reads the stream. After the last part nobody does, and they would end the process.
+    stream.on('error', () => undefined);
+    const copy: Copy = {
+      from: this.address,
+      parts: partsOf(messagesOf<CatchUpResponse>(stream, connection)),
+      close: () => {
+        this.#copies.delete(copy);
+        stream.cancel();
+      },
+    };
+    this.#copies.add(copy);
+    return copy;
+  }
+
+  close(): void {
+    for (const copy of this.#copies) copy.close();
+    this.#connection.close();
+  }
+}
+
+async function* partsOf(messages: AsyncIterable<CatchUpResponse>): AsyncGenerator<CopyPart> {
+  for await (const { part } of messages) if (part !== undefined) yield part;
+}
+
+function unlessNotFound(error: unknown): undefined {
+  if (error instanceof SynodError && error.code === 'NOT_FOUND') return undefined;
+  throw error;
+}

@@ -1,0 +1,54 @@
+/** The follower that writes a backup, as a program: `synod backup --help`. */
+import { SynodError } from '../../shared/base/errors.ts';
+import { openTarget } from '../../shared/backup/target.ts';
+import { readTls } from '../../shared/client/addresses.ts';
+import { configure, runMain } from '../../shared/host/main.ts';
+import { operate } from '../../shared/ops/credential.ts';
+import { findEndpoints } from '../../shared/ops/endpoints.ts';
+import { UsageError } from '../../shared/ops/usage.ts';
+import { realClock } from '../../shared/process/clock.ts';
+import { Lifecycle } from '../../shared/process/lifecycle.ts';
+import { createLogger } from '../../shared/process/telemetry/logger.ts';
+import { listens } from '../../shared/rpc/listens.ts';
+import { backupSettings } from './config.ts';
+import { Follower } from './follower.ts';
+import { GrpcLearner } from './grpc.ts';
+import type { Learner } from './learner.ts';
+
+const SUMMARY = 'follows a cluster, and keeps a backup from which it can be restored as of any second.';
+
+runMain(async () => {
+  const { config, shown, warnings } = configure(backupSettings, 'synod-backup', SUMMARY);
+  const log = createLogger({ role: 'backup', id: 1, level: config['log.level'] });
+  const lifecycle = new Lifecycle({ log, graceMs: config['stop.grace'] });
+  lifecycle.install();
+  for (const warning of warnings) log.warn({}, warning);
+  log.info({ settings: shown }, 'starting');
+  const isFlag = (key: string): boolean => shown[key]?.includes('(--') === true;
+  // As with synodctl, the flag --port-base wins over the variable of the endpoints.
+  const named = isFlag('port.base') && !isFlag('endpoints') ? undefined : config.endpoints;
+  const where = named === undefined ? { portBase: String(config['port.base']) } : { endpoints: named };
+  const files = readTls({}, { ca: config['tls.ca'], cert: config['tls.cert'], key: config['tls.key'] });
+  const findLearners = async (): Promise<(() => Learner)[]> => {
+    try {
+      const endpoints = await findEndpoints(where, { env: process.env, listens });
+      const tls = typeof files === 'object' ? files : operate(endpoints, config.secret);
+      return endpoints.reachable('learner').map((address) => () => new GrpcLearner(address, tls));
+    } catch (error) {
+      throw error instanceof UsageError ? new SynodError('INVALID_ARGUMENT', error.message) : error;
+    }
+  };
+  const target = await openTarget(config.to, { keyFile: config['key.file'] });
+  const follower = new Follower(
+    { target, findLearners, log, clock: realClock, unixMs: Date.now },
+    { intervalMs: config.interval, snapshotMs: config['snapshot.interval'], keepMs: config.keep },
+  );
+  const stop = new AbortController();
+  const running = follower.run(stop.signal);
+  lifecycle.onStop('backup', async () => {
+    stop.abort();
+    await running;
+    target.close();
+  });
+  await running;
+});

@@ -1,0 +1,61 @@
+/** Writes the rows of all logs into one file. */
+import { bytesEqual } from '../../shared/base/batch.ts';
+import { snapshotName } from '../../shared/backup/catalog.ts';
+import { writeFile } from '../../shared/backup/file.ts';
+import type { Frame } from '../../shared/backup/file.ts';
+import type { Target } from '../../shared/backup/target.ts';
+import { readHead } from '../../shared/kv/head.ts';
+import { rowKeys } from '../../shared/kv/rows.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
+import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
+import { KINDS } from '../../shared/replica/rows.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { framesOf } from './learner.ts';
+import type { Learner } from './learner.ts';
+
+export interface Snapshot {
+  readonly number: number;
+  /** By log: it has the slots below these. */
+  readonly ends: Map<string, number>;
+  /** Of the stores, by their logs. */
+  readonly revisions: Map<string, number>;
+  /** Of its rows. */
+  bytes: number;
+}
+
+/** `after`: the segment that was just written, and where all logs end in it. */
+export async function takeSnapshot(
+  target: Target,
+  learner: Learner,
+  cluster: string,
+  after: { readonly number: number; readonly ends: ReadonlyMap<string, number> },
+): Promise<Snapshot> {
+  const snapshot: Snapshot = { number: after.number, ends: new Map(), revisions: new Map(), bytes: 0 };
+  async function* frames(): AsyncGenerator<Frame> {
+    for (const [log, from] of after.ends)
+      for await (const frame of framesOf(learner, cluster, { log, from, layout: COPY_LAYOUT, whole: true })) {
+        note(snapshot, log, frame);
+        yield frame;
+      }
+    yield { $case: 'index', value: { cluster, ends: [...snapshot.ends], hasAllEnds: true } };
+  }
+  await writeFile(target, snapshotName(after.number), frames());
+  return snapshot;
+}
+
+function note(snapshot: Snapshot, log: string, { $case, value }: Frame): void {
+  if ($case === 'header') {
+    // A learner gives only entries of a log whose state the others do not share (R11).
+    if (value.layout === 0) throw new SynodError('UNAVAILABLE', `the learner gives no rows of log "${log}"`);
+    snapshot.ends.set(log, value.to);
+    if (isStoreLog(log)) snapshot.revisions.set(log, 1);
+  }
+  if ($case !== 'rows') return;
+  for (const row of value.rows) {
+    // It would show only in a restore.
+    if (row.value.length === 0) throw new SynodError('DATA_LOSS', `log "${log}" has a damaged row at the learner`);
+    snapshot.bytes += row.key.length + row.value.length;
+    if (row.kind === KINDS.machine && isStoreLog(log) && bytesEqual(row.key, rowKeys.head))
+      snapshot.revisions.set(log, readHead({ get: () => row.value, range: () => [] }).revision);
+  }
+}

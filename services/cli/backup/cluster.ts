@@ -1,0 +1,73 @@
+/** A new cluster from a backup. The replay fills its learner, and the rest is as in `cluster restore`. */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { isoTime } from '../../../shared/backup/catalog.ts';
+import type { Catalog } from '../../../shared/backup/catalog.ts';
+import { reachedRevisions } from '../../../shared/backup/reached.ts';
+import { rebuild } from '../../../shared/backup/restore.ts';
+import type { Rebuild } from '../../../shared/backup/restore.ts';
+import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
+import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
+import { readHead } from '../../../shared/kv/head.ts';
+import { storeNumber } from '../../../shared/kv/log.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
+import { countText } from '../../../shared/ops/text.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
+import { next } from '../commands/restore.ts';
+import { EXIT, nothingDone } from '../exit.ts';
+import type { Io } from '../io.ts';
+import { planOf, requireEmpty } from '../restore/plan.ts';
+import type { RestoreOptions } from '../restore/plan.ts';
+import { copyRows, writeCluster } from '../restore/write.ts';
+import type { Fill, Filled } from '../restore/write.ts';
+
+export async function restoreAsCluster(
+  catalog: Catalog,
+  question: StoreQuestion & Pick<Rebuild, 'wants'>,
+  options: RestoreOptions,
+  io: Io,
+): Promise<number> {
+  const plan = planOf({ cluster: 'new', ...options });
+  const { learner = 1 } = plan;
+  // R7: members of two clusters with one id would take one another for their own.
+  if (plan.cluster === catalog.cluster)
+    throw new SynodError('FAILED_PRECONDITION', `--cluster ${plan.cluster} is the id of the old cluster: give another`);
+  requireEmpty(plan, learner);
+  const way = await wayTo(catalog, question.point, await logOfStore(catalog, question));
+  const reached = question.point === 'newest' ? new Map<string, number>() : await reachedRevisions(catalog, io.signal);
+  let found = { time: '', logs: {}, revisions: {} };
+  const fill: Fill = (folder, identity) =>
+    rebuild(catalog, { ...question, ...way, into: { folder, identity } }, async ({ store, point }) => {
+      const filled = await contentsOf(store);
+      if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
+        throw new SynodError('OUT_OF_RANGE', 'the store was deleted right after that revision: use --into-store');
+      const stores = [...filled.ends.keys()].filter(isStoreLog);
+      const revisions = Object.fromEntries(stores.map((log) => [log, store.view(log, readHead).revision]));
+      found = { time: isoTime(point.time), logs: Object.fromEntries(filled.ends), revisions };
+      return { ...filled, reached };
+    });
+  await writeCluster(plan, fill, learner, io).catch((error: unknown) => {
+    throw io.signal.aborted ? nothingDone() : error;
+  });
+  const lines = [
+    `Restored as of ${found.time}: ${countText(Object.keys(found.logs).length, 'log')} (--json lists where each ends).`,
+    ...Object.entries(found.revisions).map(
+      ([log, revision]) => `Store ${String(storeNumber(log))} has the keys of revision ${String(revision)}, and goes on far above it.`,
+    ),
+    'Restart all clients, and set back the slots that subscribers have saved. The new cluster needs a backup of its own.',
+    ...next(plan, learner),
+  ];
+  for (const line of options.json === true ? [JSON.stringify({ ...plan, learner, ...found })] : lines) io.out(line);
+  return EXIT.ok;
+}
+
+async function contentsOf(store: Replica): Promise<Filled> {
+  // A learner may apply the first command of a store before the one that creates it.
+  const last = store.view(STORES_LOG, lastStoreIn);
+  for (const log of [...store.names()]) if ((storeNumber(log) ?? 0) > last) store.end(log);
+  const ends = new Map([...store.logs()].map(({ log, next: end }) => [log, end]));
+  const hasLimits = ends.has(RETENTION_LOG);
+  // In place: this lowers the limits that lie above the ends of their logs.
+  if (hasLimits) await copyRows({ store, ends }, store, RETENTION_LOG);
+  return { ends, ended: hasLimits ? [...store.tombstones()] : [], relisted: undefined };
+}

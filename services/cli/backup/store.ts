@@ -1,0 +1,70 @@
+/** One store of a backup, installed into a running cluster as `snapshot restore` installs a file. */
+import { Readable } from 'node:stream';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { isoTime } from '../../../shared/backup/catalog.ts';
+import type { Catalog } from '../../../shared/backup/catalog.ts';
+import { reachedRevisions } from '../../../shared/backup/reached.ts';
+import { withStoreAt } from '../../../shared/backup/store-at.ts';
+import type { StoreAt, StoreQuestion } from '../../../shared/backup/store-at.ts';
+import { withStore } from '../../../shared/client/store/client.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
+import type { StoreEntry, StoresResult } from '../../../shared/machine/stores.ts';
+import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
+import { executeAsSeen } from '../commands/machine.ts';
+import { copyOptionsOf, report } from '../commands/migrate.ts';
+import { contextOf, withClient } from '../context.ts';
+import type { CommonOptions, Context } from '../context.ts';
+import type { Io } from '../io.ts';
+import { copy } from '../store/copy.ts';
+import { storeContextOf } from '../store/place.ts';
+
+interface Options extends CommonOptions {
+  /** Of the store that is written. */
+  readonly name: string;
+  readonly replace?: boolean;
+}
+
+export async function restoreAsStore(catalog: Catalog, question: StoreQuestion, options: Options, io: Io): Promise<number> {
+  const context = await contextOf(options, io);
+  // Before the replay, which may take minutes: a wrong address shows at once.
+  await withClient(context, ['learner'], (client) => listedBy(client));
+  return withStoreAt(catalog, question, async (found, log) => {
+    const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
+    const endpoint = (await urlsOf(options.name, context)).join(',');
+    const [time, { revision }] = [isoTime(found.time), found];
+    io.out(
+      context.json
+        ? JSON.stringify({ store: options.name, endpoint, from: { time, revision } })
+        : `Store ${options.name} (${endpoint}) gets the state of revision ${revision}, as of ${time}.`,
+    );
+    const env = { ...io.env, SYNOD_SECRET: options.secret ?? io.env['SYNOD_SECRET'] };
+    const target = await storeContextOf({ ...options, endpoint }, { ...io, env });
+    const how = await copyOptionsOf(options, io, []);
+    const records = Readable.from(recordsOf(found, Math.max(revision, reached ?? 0)));
+    return report(await withStore(target.place, (client) => copy(records, client, how, target)), target);
+  });
+}
+
+/** The store goes on above `reached`. */
+function* recordsOf(found: StoreAt, reached: number): Generator<Recorded> {
+  for (const record of found.records())
+    yield record.$case === 'origin' ? { ...record, value: { ...record.value, revision: BigInt(reached) } } : record;
+}
+
+/** Creates the store if there is none of that name. */
+async function urlsOf(name: string, context: Context): Promise<string[]> {
+  const { store, cluster } = await withClient(context, ['learner'], async (client) => {
+    for (;;) {
+      const listed = await listedBy(client);
+      const known: StoreEntry | undefined = [DEFAULT_STORE, ...listed.stores].find((each) => each.name === name);
+      if (known !== undefined) return { store: known, cluster: listed.cluster };
+      const answer = (await executeAsSeen(client, 'stores', { create: name }, context)) as StoresResult;
+      if ('refused' in answer) throw new SynodError('FAILED_PRECONDITION', answer.refused);
+    }
+  });
+  const { urls, notServed } = placesOf(store, await askLearners(context, cluster, context.io.signal, store));
+  if (urls.length > 0) return urls;
+  const why = notServed.join('; ') || 'no learner serves clients of etcd';
+  throw new SynodError('UNAVAILABLE', `store ${name} exists, but nothing can be written to it: ${why}`);
+}

@@ -1,0 +1,149 @@
+/** `synodctl backup list`, `verify` and `restore`. */
+import { isoTime, readCatalog, spansOf } from '../../../shared/backup/catalog.ts';
+import type { Catalog } from '../../../shared/backup/catalog.ts';
+import type { Work } from '../../../shared/backup/restore.ts';
+import { revisionsOf } from '../../../shared/backup/route.ts';
+import type { Point } from '../../../shared/backup/route.ts';
+import { openTarget } from '../../../shared/backup/target.ts';
+import { verify } from '../../../shared/backup/verify.ts';
+import { loadMachines } from '../../../shared/host/own-machines.ts';
+import { storeNumber } from '../../../shared/kv/log.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { restoreAsCluster } from '../backup/cluster.ts';
+import { restoreAsStore } from '../backup/store.ts';
+import { parseNumber } from '../context.ts';
+import type { CommonOptions } from '../context.ts';
+import { EXIT } from '../exit.ts';
+import type { Io } from '../io.ts';
+import type { RestoreOptions } from '../restore/plan.ts';
+import { parseTime } from '../time.ts';
+
+export interface BackupOptions extends CommonOptions, RestoreOptions {
+  readonly keyFile?: string;
+  readonly at?: string;
+  readonly revision?: string;
+  readonly store?: string;
+  readonly intoStore?: string;
+  readonly replace?: boolean;
+  readonly machines?: string;
+  readonly scratch?: string;
+}
+
+const PROGRESS_MS = 5_000;
+
+export function listBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
+  return withCatalog(where, options, io, async (catalog) => {
+    const { cluster, chains, missing } = catalog;
+    const bases = chains.flatMap((chain) => chain.bases);
+    const spans = spansOf(catalog).map(({ from, to, cause }, at) => ({
+      from: isoTime(from.time),
+      to: isoTime(to.time),
+      gapBefore: at === 0 ? null : cause,
+    }));
+    const snapshots = [];
+    for (const base of bases) {
+      const revisions = Object.fromEntries(await revisionsOf(catalog, base));
+      snapshots.push({ file: base.name, time: isoTime(base.point.time), bytes: base.bytes, revisions });
+    }
+    const bytes = [...bases, ...chains.flatMap(({ segments }) => segments)].reduce((sum, file) => sum + file.bytes, 0);
+    const lines = [
+      `The backup of cluster ${cluster} takes ${bytesText(bytes)}. It can be restored as of:`,
+      ...spans.flatMap(({ from, to, gapBefore }) => [
+        ...(gapBefore === null ? [] : [`  GAP: ${gapBefore}`]),
+        `  ${from} to ${to}`,
+      ]),
+      ...(spans.length === 0 ? ['  no time yet: no snapshot is complete'] : ['Snapshots:']),
+      ...snapshots.map((each) => `  ${each.time}  ${bytesText(each.bytes)}${revisionsText(each.revisions)}`),
+      ...missing.map((what) => `MISSING: ${what}`),
+    ];
+    for (const line of options.json === true ? [JSON.stringify({ cluster, bytes, spans, snapshots, missing })] : lines)
+      io.out(line);
+    return missing.length === 0 ? EXIT.ok : EXIT.refused;
+  });
+}
+
+export function verifyBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
+  return withCatalog(where, options, io, async (catalog) => {
+    const verdict = await verify(catalog, await workOf(options, io));
+    const faults = [...verdict.faults, ...(verdict.sound.length === 0 ? ['nothing can be restored'] : [])];
+    const sound = verdict.sound.map(({ base, to, ...rest }) => ({
+      from: isoTime(base.point.time),
+      to: isoTime(to.time),
+      ...rest,
+    }));
+    const lines = [
+      ...sound.map(
+        ({ from, to, logs, digests, revisions }) =>
+          `${from} to ${to}: ${countText(logs, 'log')} restored, ${countText(digests, 'digest')} right${revisionsText(revisions)}`,
+      ),
+      ...faults.map((fault) => showLine(`FAULT: ${fault}`)),
+      ...(faults.length === 0 ? ['The backup is sound.'] : []),
+    ];
+    for (const line of options.json === true ? [JSON.stringify({ sound, faults })] : lines) io.out(line);
+    return faults.length === 0 ? EXIT.ok : EXIT.refused;
+  });
+}
+
+export async function restoreBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
+  const { intoStore, into, store } = options;
+  if ((intoStore === undefined) === (into === undefined))
+    throw new UsageError('give either --into DIR for a new cluster, or --into-store NAME for a running one');
+  const unused =
+    intoStore === undefined
+      ? (['replace', ...(options.revision === undefined ? (['store'] as const) : [])] as const)
+      : (['cluster', 'acceptors', 'quorum', 'learner', 'without'] as const);
+  const flag = unused.find((name) => options[name] !== undefined);
+  if (flag !== undefined)
+    throw new UsageError(`--${flag} has no effect here, with ${intoStore === undefined ? '--into' : '--into-store'}`);
+  const question = { ...(await workOf(options, io)), store, point: pointOf(options) };
+  return withCatalog(where, options, io, (catalog) =>
+    intoStore === undefined
+      ? restoreAsCluster(catalog, question, options, io)
+      : restoreAsStore(catalog, question, { ...options, name: intoStore }, io),
+  );
+}
+
+function pointOf({ at, revision }: BackupOptions): Point {
+  if (at !== undefined && revision !== undefined) throw new UsageError('give --at or --revision, not both');
+  if (revision !== undefined) return { revision: parseNumber(revision, '--revision', 1) };
+  return at === undefined ? 'newest' : { time: parseTime(at, '--at', Date.now()) };
+}
+
+async function withCatalog<T>(
+  where: string,
+  { keyFile }: BackupOptions,
+  io: Io,
+  use: (catalog: Catalog) => Promise<T>,
+): Promise<T> {
+  const target = await openTarget(where, { keyFile });
+  // Ctrl-C waits until the scratch folder is removed: it holds secrets.
+  const undone = io.undoing?.();
+  try {
+    return await use(await readCatalog(target));
+  } finally {
+    undone?.();
+    target.close();
+  }
+}
+
+async function workOf(options: BackupOptions, io: Io): Promise<Work & { wants: (log: string) => boolean }> {
+  const { without = [], scratch, json = false } = options;
+  const needed = without.find((log) => log === RETENTION_LOG || log === STORES_LOG);
+  if (needed !== undefined) throw new UsageError(`--without ${needed}: the other logs cannot do without that one`);
+  let saidAt = performance.now();
+  const onProgress = (bytes: number, all: number): void => {
+    if (performance.now() - saidAt < PROGRESS_MS) return;
+    saidAt = performance.now();
+    io.out(json ? JSON.stringify({ progress: { bytes, all } }) : `read ${bytesText(bytes)} of ${bytesText(all)}`);
+  };
+  const machines = await loadMachines(options.machines);
+  return { machines, scratch, signal: io.signal, onProgress, wants: (log) => !without.includes(log) };
+}
+
+function revisionsText(revisions: Readonly<Record<string, number>>): string {
+  return Object.entries(revisions)
+    .map(([log, revision]) => `, store ${String(storeNumber(log))} at revision ${revision}`)
+    .join('');
+}

@@ -1,0 +1,154 @@
+/**
+ * What a backup holds, by the names of its files alone:
+ *
+ *   000000000001-20270105T212110.120Z.gap                   a segment without entries: nothing leads up to it
+ *   000000000001.snapshot                                   all logs, each as of some slot after segment 1
+ *   000000000002-20270105T212111.123Z.segment               the entries that a learner had applied since segment 1
+ *   000000000003-20270105T212112.125Z.000000000001.segment  the first segment that reaches as far as snapshot 1
+ *
+ * A snapshot is written while segments go on, so it is no state of the cluster by itself. With the segments up to the
+ * one that completes it, it is a *base*. Each later segment is a point that can be restored, up to a gap or a missing file.
+ */
+import { SynodError } from '../base/errors.ts';
+import { isLost } from './file.ts';
+import { readLabel } from './label.ts';
+import type { Target } from './target.ts';
+
+export interface Segment {
+  readonly name: string;
+  /** From 1. It comes twice if a write that seemed to fail was repeated; both files then have some of the same slots. */
+  readonly number: number;
+  /** When the follower heard that its entries were applied. Milliseconds since 1970. */
+  readonly time: number;
+  readonly isGap: boolean;
+  /** The number of the snapshot that it completes. */
+  readonly completes: number | undefined;
+  readonly bytes: number;
+}
+
+export interface Base {
+  /** Of the segment after which the snapshot was begun. */
+  readonly number: number;
+  readonly name: string;
+  readonly bytes: number;
+  /** The segment that completes it. */
+  readonly point: Segment;
+}
+
+/** Segments with nothing missing between them. */
+export interface Chain {
+  readonly segments: Segment[];
+  readonly bases: Base[];
+  /** Why it does not go on from the chain before. */
+  readonly cause: string;
+}
+
+export interface Catalog {
+  readonly target: Target;
+  readonly cluster: string;
+  readonly first: number;
+  readonly chains: readonly Chain[];
+  /** For people: the files that should be there, and are not. */
+  readonly missing: readonly string[];
+}
+
+/** Points that follow one another closely. */
+export interface Span {
+  readonly from: Segment;
+  readonly to: Segment;
+  /** Why it does not go on from the span before. */
+  readonly cause: string;
+}
+
+/** A follower that runs writes a segment several times in this time, also while nothing happens. Milliseconds. */
+export const AWAY_MS = 60_000;
+
+const SEGMENT = /^(\d{12})-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)(?:\.(\d{12}))?\.(segment|gap)$/;
+const GAP = 'the follower was away, and the learners had dropped the entries of that time';
+const AWAY = 'the follower was away. It has fetched the entries since, but only --revision finds a point among them';
+
+export function segmentName({ number, time, isGap, completes }: Omit<Segment, 'name' | 'bytes'>): string {
+  const stamp = new Date(time).toISOString().replaceAll(/[-:]/g, '');
+  return `${padded(number)}-${stamp}${completes === undefined ? '' : `.${padded(completes)}`}.${isGap ? 'gap' : 'segment'}`;
+}
+
+export function snapshotName(number: number): string {
+  return `${padded(number)}.snapshot`;
+}
+
+/** Of a snapshot or a segment; undefined for any other file. */
+export function numberOf(name: string): number | undefined {
+  return SEGMENT.test(name) || /^\d{12}\.snapshot$/.test(name) ? Number(name.slice(0, 12)) : undefined;
+}
+
+export function isoTime(time: number): string {
+  return new Date(time).toISOString();
+}
+
+function padded(number: number): string {
+  return String(number).padStart(12, '0');
+}
+
+/** Throws NOT_FOUND if there is no backup, and DATA_LOSS if nothing says whose it is. */
+export async function readCatalog(target: Target): Promise<Catalog> {
+  const files = (await target.list()).filter(({ name }) => numberOf(name) !== undefined);
+  // After the list: retention changes the label before it removes a file.
+  const { cluster, first } = await readLabel(target).catch((error: unknown) => {
+    if (!isLost(error)) throw error;
+    const [oldest] = files;
+    if (oldest === undefined) throw new SynodError('NOT_FOUND', `there is no backup in ${target.where}`);
+    const text = JSON.stringify({ cluster: 'ID', writer: '', first: numberOf(oldest.name) });
+    throw new SynodError('DATA_LOSS', `${error.message}. Write it anew, with the id of the cluster: ${text}`);
+  });
+  const sizes = new Map(files.map(({ name, bytes }) => [name, bytes]));
+  const chains: Chain[] = [];
+  const missing: string[] = [];
+  let last = first - 1;
+  for (const segment of files.flatMap(({ name, bytes }) => segmentOf(name, bytes) ?? [])) {
+    const { number, isGap, completes } = segment;
+    if (number < first) continue;
+    const lack = number > last + 1 ? lackText(last + 1, number - 1) : undefined;
+    if (lack !== undefined) missing.push(lack);
+    let chain = chains.at(-1);
+    if (chain === undefined || isGap || lack !== undefined)
+      chains.push((chain = { segments: [], bases: [], cause: lack ?? GAP }));
+    chain.segments.push(segment);
+    last = number;
+    const begin = chain.segments[0] ?? segment;
+    // A snapshot needs the segments after the one at which it was begun.
+    if (completes === undefined || completes < Math.max(first, begin.number - (begin.isGap ? 0 : 1))) continue;
+    const name = snapshotName(completes);
+    const bytes = sizes.get(name);
+    if (bytes === undefined) missing.push(`${name} is missing`);
+    else if (chain.bases.at(-1)?.name !== name) chain.bases.push({ number: completes, name, bytes, point: segment });
+  }
+  return { target, cluster, first, chains, missing };
+}
+
+function segmentOf(name: string, bytes: number): Segment | undefined {
+  const [, number, year, month, hour, minute, second, completes, kind] = SEGMENT.exec(name) ?? [];
+  if (number === undefined) return undefined;
+  const time = Date.parse(`${[year, month, hour].join('-')}:${[minute, second].join(':')}`);
+  const base = completes === undefined ? undefined : Number(completes);
+  return { name, number: Number(number), time, isGap: kind === 'gap', completes: base, bytes };
+}
+
+function lackText(from: number, to: number): string {
+  return from === to ? `segment ${padded(from)}-* is missing` : `segments ${padded(from)}-* to ${padded(to)}-* are missing`;
+}
+
+/** The segments of a chain that can be restored. */
+export function pointsOf({ segments, bases: [base] }: Chain): Segment[] {
+  return base === undefined ? [] : segments.slice(segments.indexOf(base.point));
+}
+
+export function spansOf({ chains }: Catalog): Span[] {
+  const spans: { from: Segment; to: Segment; cause: string }[] = [];
+  for (const chain of chains)
+    for (const [at, point] of pointsOf(chain).entries()) {
+      const span = spans.at(-1);
+      if (span !== undefined && at > 0 && point.time - span.to.time <= AWAY_MS) span.to = point;
+      else spans.push({ from: point, to: point, cause: at > 0 ? AWAY : chain.cause });
+    }
+  return spans;
+}

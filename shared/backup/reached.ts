@@ -1,0 +1,49 @@
+/** How far the stores got after the point that is restored: their clients may have seen those revisions. */
+import { firstRevisionAfter } from '../kv/first-revision.ts';
+import { decodeEntry } from '../machine/entry.ts';
+import { isStoreLog } from '../machine/stores.ts';
+import { readChosen } from '../replica/parts.ts';
+import { Command } from '../wire/gen-store/synod/store/v1/store.ts';
+import type { Catalog } from './catalog.ts';
+import { isLost, readFile } from './file.ts';
+import { revisionsOf } from './route.ts';
+
+/**
+ * By log, a revision near the newest in the backup, without a second replay: that of the last snapshot, and after it one
+ * for each request, and the leap of each install. The margin of a restore covers the rest, and what damaged files hide.
+ */
+export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): Promise<Map<string, number>> {
+  const { target, cluster, chains } = catalog;
+  const base = chains.flatMap(({ bases }) => bases).at(-1);
+  const reached = (base && (await revisionsOf(catalog, base).catch(unlessLost))) ?? new Map<string, number>();
+  const scan = async (name: string): Promise<void> => {
+    let log = '';
+    for await (const { $case, value } of readFile(target, name, cluster)) {
+      signal?.throwIfAborted();
+      if ($case === 'header') log = value.log;
+      if ($case === 'batch' && isStoreLog(log))
+        reached.set(log, readChosen(value).batch.values().reduce(after, reached.get(log) ?? 1));
+    }
+  };
+  for (const { number, name } of chains.flatMap(({ segments }) => segments))
+    if (number > (base?.number ?? 0)) await scan(name).catch(unlessLost);
+  return reached;
+}
+
+function after(revision: number, bytes: Uint8Array): number {
+  const entry = decodeEntry(bytes);
+  if (entry.kind !== 'command') return revision;
+  return Command.decode(entry.payload).requests.reduce((known, { request }) => {
+    if (request?.$case === 'begin') return Math.max(known, Number(request.value));
+    // Only the steps that publish a state name a time.
+    if (request?.$case !== 'install' || request.value.unixMs === 0n) return known + 1;
+    const step = request.value.request?.step;
+    const source = step?.$case === 'publish' ? Number(step.value.origin?.revision ?? 0n) : known;
+    return Math.max(known + 2, firstRevisionAfter(source, Number(request.value.unixMs)));
+  }, revision);
+}
+
+function unlessLost(error: unknown): undefined {
+  if (!isLost(error)) throw error;
+  return undefined;
+}

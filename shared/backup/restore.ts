@@ -1,0 +1,109 @@
+/** Rebuilds the logs of a cluster as they were at a point, as the data of a learner. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SynodError, messageOf } from '../base/errors.ts';
+import { readHead } from '../kv/head.ts';
+import { withStores } from '../kv/log.ts';
+import { storeUpTo } from '../kv/machine.ts';
+import { MACHINES, machinesByLog } from '../machine/machines.ts';
+import type { StateMachine } from '../machine/state-machine.ts';
+import { fillAndClose } from '../replica/lmdb/fill.ts';
+import { openReplica } from '../replica/lmdb/open.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { StoreIdentity } from '../replica/types.ts';
+import { isoTime } from './catalog.ts';
+import type { Catalog, Segment } from './catalog.ts';
+import { isLost } from './file.ts';
+import { Replay } from './replay.ts';
+import type { ReplayOptions } from './replay.ts';
+import type { Route } from './route.ts';
+
+/** What callers may say about any work on a backup. */
+export interface Work {
+  /** Default: Synod's own. */
+  readonly machines?: ReadonlyMap<string, StateMachine> | undefined;
+  /** The folder in which a temporary one is made. Default: that of the system. */
+  readonly scratch?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Hears often how many bytes of about how many are read. */
+  readonly onProgress?: ((bytes: number, all: number) => void) | undefined;
+}
+
+export interface Rebuild extends Work, Pick<ReplayOptions, 'wants' | 'expected'> {
+  readonly route: Route;
+  /** This store stops at this revision, and all other logs at the end of the segment that has it. */
+  readonly upTo?: { readonly log: string; readonly revision: number } | undefined;
+  /** Default: a scratch folder, which is removed again. */
+  readonly into?: { readonly folder: string; readonly identity: StoreIdentity };
+}
+
+export interface Rebuilt {
+  readonly store: Replica;
+  /** The last segment that was replayed. */
+  readonly point: Segment;
+  readonly replay: Replay;
+}
+
+const SCRATCH_IDENTITY: StoreIdentity = { cluster: 'scratch', learner: '1', disk: '0'.repeat(32) };
+
+/** Lends the result to `use`. Rejects with DATA_LOSS or NOT_FOUND for a file, and with OUT_OF_RANGE for a revision. */
+export async function rebuild<T>(catalog: Catalog, how: Rebuild, use: (rebuilt: Rebuilt) => Promise<T> | T): Promise<T> {
+  const { upTo, machines = MACHINES } = how;
+  const usual = withStores(machinesByLog(machines));
+  const stopping = upTo && storeUpTo(upTo.revision);
+  const machineOf = (log: string): StateMachine | undefined => (log === upTo?.log ? stopping : usual(log));
+  const { folder, identity } = how.into ?? { folder: await scratchIn(how.scratch), identity: SCRATCH_IDENTITY };
+  try {
+    const opened = await openReplica({ folder, identity, machineOf });
+    return await fillAndClose(opened, async (store) => use(await fill(catalog, store, how)));
+  } finally {
+    if (how.into === undefined) await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** Only its owner can enter it. */
+function scratchIn(parent = tmpdir()): Promise<string> {
+  return mkdtemp(join(parent, 'synod-backup-')).catch((error: unknown) => {
+    throw new SynodError('FAILED_PRECONDITION', `no scratch folder can be made in ${parent}: ${messageOf(error)}`);
+  });
+}
+
+async function fill(catalog: Catalog, store: Replica, how: Rebuild): Promise<Rebuilt> {
+  const { route, upTo, onProgress } = how;
+  const { base, segments } = route;
+  const all = segments.reduce((sum, { bytes }) => sum + bytes, base.bytes);
+  let read = 0;
+  const revision = (): number => (upTo === undefined ? 0 : store.view(upTo.log, readHead).revision);
+  const isReached = (): boolean => upTo !== undefined && revision() >= upTo.revision;
+  const replay = new Replay(catalog, store, {
+    ...how,
+    isDone: (log) => log === upTo?.log && isReached(),
+    onRead: (bytes) => onProgress?.((read += bytes), all),
+  });
+  await replay.take(base.name).catch(advise('If that file is moved away, an earlier snapshot is used, if there is one'));
+  for (const log of how.expected?.keys() ?? []) replay.compare(log);
+  let point: Segment | undefined;
+  for (const segment of segments) {
+    const before = point && `The last point before it: --at ${isoTime(point.time)}`;
+    await replay.take(segment.name).catch(advise(before ?? 'The snapshot before it cannot be used without it'));
+    if (segment.name < base.point.name) continue;
+    point = segment;
+    if (isReached()) break;
+  }
+  if (upTo !== undefined && revision() !== upTo.revision) {
+    const why = isReached()
+      ? `the store skipped it, and went on at revision ${revision()}`
+      : `the store gets as far as revision ${revision()}, and ${route.end}`;
+    throw new SynodError('OUT_OF_RANGE', `revision ${upTo.revision} cannot be restored: ${why}`);
+  }
+  replay.settle();
+  await store.save();
+  return { store, point: point ?? base.point, replay };
+}
+
+function advise(advice: string): (error: unknown) => never {
+  return (error) => {
+    throw isLost(error) ? new SynodError(error.code, `${error.message}. ${advice}`, 'none', error) : error;
+  };
+}

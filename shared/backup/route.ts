@@ -1,0 +1,82 @@
+/** Finds the files that lead to a point. */
+import { SynodError } from '../base/errors.ts';
+import { isoTime, pointsOf, spansOf } from './catalog.ts';
+import type { Base, Catalog, Chain, Segment } from './catalog.ts';
+import { readIndex } from './file.ts';
+
+/** A time in milliseconds since 1970, a revision of one store, or the end of the backup. */
+export type Point = { readonly time: number } | { readonly revision: number } | 'newest';
+
+export interface Route {
+  readonly base: Base;
+  /** To be replayed after its snapshot. On the way to a revision, the last ones may not be needed. */
+  readonly segments: readonly Segment[];
+  /** For people: why the route goes no further. */
+  readonly end: string;
+}
+
+/** Throws OUT_OF_RANGE if the point cannot be restored: it never takes an earlier one in silence. `log`: the store's. */
+export async function routeTo(catalog: Catalog, point: Point, log: string): Promise<Route> {
+  if (point !== 'newest' && 'revision' in point) return routeToRevision(catalog, point.revision, log);
+  const segment = point === 'newest' ? newestPoint(catalog) : pointAt(catalog, point.time);
+  const chain = catalog.chains.find(({ segments }) => segments.includes(segment)) as Chain;
+  return routeIn(catalog, chain.bases.findLast((base) => base.point.name <= segment.name) as Base, segment);
+}
+
+/** `to`: default: the end of the base's chain. */
+export function routeIn({ chains }: Catalog, base: Base, to?: Segment): Route {
+  const at = chains.findIndex(({ bases }) => bases.includes(base));
+  const segments = (chains[at]?.segments ?? []).filter(
+    ({ number, name }) => number > base.number && (to === undefined || name <= to.name),
+  );
+  return { base, segments, end: chains[at + 1]?.cause ?? 'the backup ends there' };
+}
+
+function newestPoint(catalog: Catalog): Segment {
+  const chain = catalog.chains.at(-1);
+  const point = chain === undefined ? undefined : pointsOf(chain).at(-1);
+  if (point !== undefined) return point;
+  throw unreachable(catalog, 'the end of the backup', 'no complete snapshot leads there');
+}
+
+function pointAt(catalog: Catalog, time: number): Segment {
+  const spans = spansOf(catalog);
+  const span = spans.findLast(({ from, to }) => from.time <= time && time <= to.time);
+  if (span === undefined) {
+    const next = spans.findIndex(({ from }) => from.time > time);
+    const why = next === 0 ? 'the backup begins later' : (spans[next]?.cause ?? 'the backup ends earlier');
+    throw unreachable(catalog, isoTime(time), why, time);
+  }
+  const points = catalog.chains.flatMap(pointsOf);
+  return points.findLast((point) => point.name <= span.to.name && point.time <= time) ?? span.from;
+}
+
+function unreachable(catalog: Catalog, what: string, why: string, time = Infinity): SynodError {
+  const spans = spansOf(catalog);
+  const nearest = [spans.findLast(({ to }) => to.time < time)?.to, spans.find(({ from }) => from.time > time)?.from];
+  const others = nearest.flatMap((point) => (point === undefined ? [] : `--at ${isoTime(point.time)}`));
+  const causes = [...new Set([why, ...catalog.missing])].join('; ');
+  const advice = others.length === 0 ? '' : `. The nearest that can: ${others.join(' or ')}`;
+  return new SynodError('OUT_OF_RANGE', `${what} cannot be restored: ${causes}${advice}`);
+}
+
+/** The revisions of the stores in the snapshot of a base, by their logs. */
+export async function revisionsOf({ target, cluster }: Catalog, base: Base): Promise<Map<string, number>> {
+  return new Map((await readIndex(target, base.point.name, cluster)).revisions);
+}
+
+async function routeToRevision(catalog: Catalog, revision: number, log: string): Promise<Route> {
+  /** Of the store, in the oldest snapshot so far that has it. */
+  let oldest: number | undefined;
+  for (const base of catalog.chains.flatMap(({ bases }) => bases).reverse()) {
+    const found = (await revisionsOf(catalog, base)).get(log);
+    // A store that is in a later snapshot, and not in this one, was created in between.
+    if (found === undefined ? oldest !== undefined : found <= revision) return routeIn(catalog, base);
+    oldest = found;
+  }
+  // The store is in no snapshot, so only segments can have it.
+  const base = catalog.chains.findLast(({ bases }) => bases.length > 0)?.bases[0];
+  if (oldest === undefined && base !== undefined) return routeIn(catalog, base);
+  const why = oldest === undefined ? 'there is no complete snapshot' : `the backup begins at revision ${oldest}`;
+  throw new SynodError('OUT_OF_RANGE', `revision ${revision} cannot be restored: ${[why, ...catalog.missing].join('; ')}`);
+}

@@ -1,0 +1,112 @@
+/** One store as it was at a point of a backup. */
+import { compareBytes } from '../base/batch.ts';
+import { SynodError } from '../base/errors.ts';
+import { liveRows } from '../kv/banks.ts';
+import { readHead } from '../kv/head.ts';
+import { storeLog } from '../kv/log.ts';
+import { deadlines } from '../kv/renewals.ts';
+import { SNAPSHOT_START, SnapshotReader } from '../kv/snapshot.ts';
+import type { Recorded } from '../kv/snapshot.ts';
+import { beginning, partOf } from '../kv/snapshot-parts.ts';
+import { atOnce } from '../kv/steps.ts';
+import { decodeJson, encodeJson } from '../machine/json.ts';
+import { STORES_LOG } from '../machine/machines.ts';
+import type { ReadableRows } from '../machine/state-machine.ts';
+import { DEFAULT_STORE } from '../machine/stores.ts';
+import type { StoresList } from '../machine/stores.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
+import { isoTime, pointsOf } from './catalog.ts';
+import type { Catalog } from './catalog.ts';
+import { rebuild } from './restore.ts';
+import type { Work } from './restore.ts';
+import { routeTo } from './route.ts';
+import type { Point } from './route.ts';
+
+export interface StoreAt {
+  readonly revision: number;
+  /** Of the last segment that was needed. Milliseconds since 1970. */
+  readonly time: number;
+  /** In their order. `below`: default: no end. */
+  keys(from?: Uint8Array, below?: Uint8Array): Iterable<KeyValue>;
+  /** As a snapshot has them, with leases, users and the hashes of their passwords. */
+  records(): Iterable<Recorded>;
+}
+
+export interface StoreQuestion extends Work {
+  /** Its name, or its number. Default: the default store. */
+  readonly store?: string | undefined;
+  readonly point: Point;
+}
+
+const NOTHING = new Uint8Array(0);
+
+/**
+ * Replays the store into a scratch folder, and lends it to `use`. Rejects with OUT_OF_RANGE if the backup does not have
+ * the point, with NOT_FOUND if it does not have the store, and with DATA_LOSS or NOT_FOUND for a file.
+ */
+export async function withStoreAt<T>(
+  catalog: Catalog,
+  question: StoreQuestion,
+  use: (store: StoreAt, log: string) => Promise<T>,
+): Promise<T> {
+  const { point } = question;
+  const log = await logOfStore(catalog, question);
+  const how = { ...question, ...(await wayTo(catalog, point, log)), wants: (each: string) => each === log };
+  return rebuild(catalog, how, ({ store, point: { time } }) => use({ ...storeIn(store, log), time }, log));
+}
+
+/** What `rebuild` needs for a point. `log`: of the store whose revision it may be. */
+export async function wayTo(catalog: Catalog, point: Point, log: string) {
+  const upTo = point !== 'newest' && 'revision' in point ? { log, revision: point.revision } : undefined;
+  return { route: await routeTo(catalog, point, log), upTo };
+}
+
+/** A name stands for the store that had it at that time. With a revision, that is the newest time in the backup. */
+export async function logOfStore(catalog: Catalog, question: StoreQuestion): Promise<string> {
+  const { store: given = DEFAULT_STORE.name, point } = question;
+  if (given === DEFAULT_STORE.name || given === String(DEFAULT_STORE.number)) return storeLog(DEFAULT_STORE.number);
+  const isRevision = point !== 'newest' && 'revision' in point;
+  if (isRevision && /^[1-9]\d{0,14}$/.test(given)) return storeLog(Number(given));
+  const last = catalog.chains.flatMap(pointsOf).at(-1);
+  const route = await routeTo(catalog, isRevision ? (last ?? 'newest') : point, STORES_LOG);
+  const how = { ...question, onProgress: undefined, route, wants: (log: string) => log === STORES_LOG };
+  return rebuild(catalog, how, ({ store, point: { time } }) => {
+    const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
+    const found = stores.find(({ name, number }) => name === given || String(number) === given);
+    if (found !== undefined) return storeLog(found.number);
+    const names = [DEFAULT_STORE, ...stores].map(({ name }) => name).join(', ');
+    const advice = isRevision ? '. For a store that was deleted, give its number, or use --at' : '';
+    throw new SynodError('NOT_FOUND', `there was no store "${given}" at ${isoTime(time)}, only: ${names}${advice}`);
+  });
+}
+
+export function storeIn(store: Replica, log: string): Omit<StoreAt, 'time'> {
+  const head = store.view(log, readHead);
+  const view = <T>(read: (rows: ReadableRows) => T): T => store.view(log, (all) => read(liveRows(all)));
+  function* keyRecords(reader: SnapshotReader, first: Uint8Array): Generator<Recorded, void> {
+    for (let next: Uint8Array | undefined = first; next !== undefined;) {
+      const from: Uint8Array = next;
+      const part = view((rows) => atOnce(partOf(rows, head, from, head.revision)));
+      yield* reader.read(part.records);
+      next = part.next;
+    }
+  }
+  return {
+    revision: head.revision,
+    *records() {
+      const reader = new SnapshotReader();
+      const time = { now: head.clock, deadlines: (rows: ReadableRows) => deadlines(rows, {}) };
+      yield* reader.read(view((rows) => atOnce(beginning(rows, head, time, true))));
+      yield* keyRecords(reader, NOTHING);
+    },
+    *keys(from = NOTHING, below) {
+      const reader = new SnapshotReader();
+      for (const _none of reader.read(SNAPSHOT_START));
+      for (const record of keyRecords(reader, from)) {
+        if (record.$case !== 'key' || (below !== undefined && compareBytes(record.value.key, below) >= 0)) return;
+        yield record.value;
+      }
+    },
+  };
+}

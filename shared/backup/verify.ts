@@ -1,0 +1,61 @@
+/**
+ * Restores every snapshot of a backup into a scratch folder, and replays the segments up to the next one. The rows of
+ * each log must have the digest that the learner named, and the entries must lead to that of the next snapshot.
+ */
+import { readHead } from '../kv/head.ts';
+import { isStoreLog } from '../machine/stores.ts';
+import type { Base, Catalog, Segment } from './catalog.ts';
+import { isLost, readIndex } from './file.ts';
+import type { Digest } from './replay.ts';
+import { rebuild } from './restore.ts';
+import type { Rebuild, Work } from './restore.ts';
+import { routeIn } from './route.ts';
+
+export interface Verified {
+  readonly base: Base;
+  readonly to: Segment;
+  readonly logs: number;
+  readonly digests: number;
+  /** Of the stores at the end, by their logs. */
+  readonly revisions: Readonly<Record<string, number>>;
+}
+
+export interface Verdict {
+  /** The oldest first. */
+  readonly sound: readonly Verified[];
+  /** For people; each names a file. */
+  readonly faults: readonly string[];
+}
+
+export async function verify(catalog: Catalog, work: Work & Pick<Rebuild, 'wants'>): Promise<Verdict> {
+  const sound: Verified[] = [];
+  const faults = [...catalog.missing];
+  const note = (error: unknown): void => {
+    if (!isLost(error)) throw error;
+    if (!faults.some((fault) => fault.startsWith(error.message))) faults.push(error.message);
+  };
+  const replayed = new Set<Segment>();
+  for (const { bases } of catalog.chains.toReversed()) {
+    // The newest first, so that the digests of the next snapshot are known.
+    let expected = new Map<string, Digest>();
+    let next: Base | undefined;
+    for (const base of bases.toReversed()) {
+      const route = routeIn(catalog, base, next?.point);
+      const how = { ...work, route, expected };
+      [expected, next] = [new Map<string, Digest>(), base];
+      await rebuild(catalog, how, ({ store, point, replay }) => {
+        expected = new Map([...replay.digests].filter(([, { file }]) => file === base.name));
+        for (const segment of route.segments) replayed.add(segment);
+        const logs = [...store.names()];
+        const revisions = logs.filter(isStoreLog).map((log) => [log, store.view(log, readHead).revision] as const);
+        sound.unshift({ base, to: point, logs: logs.length, digests: replay.compared, revisions: Object.fromEntries(revisions) });
+      }).catch(note);
+    }
+  }
+  // A replay ends at its first fault, and there may be more.
+  for (const segment of catalog.chains.flatMap(({ segments }) => segments)) {
+    work.signal?.throwIfAborted();
+    if (!replayed.has(segment)) await readIndex(catalog.target, segment.name, catalog.cluster).catch(note);
+  }
+  return { sound, faults };
+}
