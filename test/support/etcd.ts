@@ -9,6 +9,7 @@ import type { Tools } from './examples.ts';
 
 /** Go fetches by itself the newer one that etcd wants, from this version on. */
 const GO_MIN = [1, 21];
+const SOURCE = join(import.meta.dirname, '../etcd/go');
 const HEALTHY_MS_MAX = 120_000;
 /** For one answer about health. A member that is stopped gives none. */
 const ANSWER_MS_MAX = 10_000;
@@ -27,7 +28,7 @@ export interface Programs {
 }
 
 /** Builds both in a folder. `source`: the folder with go.mod. */
-export function buildEtcd(folder: string, source = join(import.meta.dirname, '../etcd/go')): Programs {
+export function buildEtcd(folder: string, source = SOURCE): Programs {
   return {
     etcd: buildServer(folder, source),
     etcdctl: build('go.etcd.io/etcd/etcdctl/v3', join(folder, 'etcdctl'), source),
@@ -37,6 +38,11 @@ export function buildEtcd(folder: string, source = join(import.meta.dirname, '..
 /** Builds the server alone, and returns its path. */
 export function buildServer(folder: string, source: string): string {
   return build('go.etcd.io/etcd/server/v3', join(folder, 'etcd'), source);
+}
+
+/** Builds etcdutl, which restores snapshots, and returns its path. */
+export function buildEtcdutl(folder: string, source = SOURCE): string {
+  return build('go.etcd.io/etcd/etcdutl/v3', join(folder, 'etcdutl'), source);
 }
 
 function build(name: string, path: string, source: string): string {
