@@ -30,8 +30,8 @@ const OPTIONS = {
   platform: 'node',
   format: 'esm',
   target: 'node20.19',
-  // LMDB finds its binary by its own place. The others are loaded on demand.
-  external: ['lmdb', '@grpc/*'],
+  // LMDB and bcrypt find their binaries by their own place. The others are loaded on demand.
+  external: ['lmdb', 'bcrypt', '@grpc/*'],
   banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
   plugins: [requiredBuiltins],
   // V8 keeps the text in memory, with two bytes for each character if a single comment has one beyond Latin-1.

@@ -6,7 +6,7 @@
 #   --build-arg NODE_IMAGE=node:24.21.0-bookworm-slim@sha256:…
 ARG NODE_IMAGE=node:24.21.0-bookworm-slim
 
-# What runs: the packages of the lock file, without those for development. None is compiled: lmdb brings its binaries as packages.
+# What runs: the packages of the lock file, without those for development. None is compiled: lmdb and bcrypt bring their binaries.
 FROM ${NODE_IMAGE} AS packages
 WORKDIR /synod
 COPY package.json package-lock.json ./

@@ -580,7 +580,7 @@ describe('a whole store', () => {
     await client.call(AuthService.userGrantRole, { user: 'root', role: 'root' });
     await client.call(AuthService.userGrantRole, { user: 'ann', role: 'reader' });
     expect(await synodctl(['snapshot', 'save', file])).toMatchObject({ code: 0 });
-    expect(readFileSync(file, 'latin1')).toMatch(/^(?![^]*scrypt)[^]*ann/);
+    expect(readFileSync(file, 'latin1')).toMatch(/^(?![^]*\$2a\$)[^]*ann/);
     rmSync(file);
     await client.call(AuthService.authEnable, {});
     client.close();
@@ -593,7 +593,7 @@ describe('a whole store', () => {
     expect(await as('root:wrong')).toMatchObject({ code: 1, err: [expect.stringContaining('invalid user ID')] });
     expect(existsSync(file)).toBe(false);
     expect(await as('root:secret')).toMatchObject({ code: 0, err: [] });
-    expect(readFileSync(file, 'latin1')).toContain('scrypt');
+    expect(readFileSync(file, 'latin1')).toContain('$2a$10$');
   });
 
   test('is not copied into itself, and says so when it was not saved because of Ctrl-C', async () => {

@@ -737,14 +737,12 @@ describe('HTTP/1 at the same port', () => {
     expect(await get('a')).toMatchObject({ count: '1' });
   });
 
-  test('refuses the hash of a new password, and keeps the old password', async () => {
+  test('refuses a new hash that is not of bcrypt, and keeps the old password', async () => {
     const root = { name: 'root', password: 'p' };
     await post('/v3/auth/user/add', root);
     await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
-    for (const password of ['', 'other']) {
-      const change = { name: 'root', password, hashedPassword: base64('hash') };
-      expect(await post('/v3/auth/user/changepw', change)).toMatchObject({ status: 501 });
-    }
+    const change = { name: 'root', hashedPassword: base64('hash') };
+    expect(await post('/v3/auth/user/changepw', change)).toMatchObject({ status: 400 });
     await post('/v3/auth/enable', {});
     expect(await post('/v3/auth/authenticate', root)).toMatchObject({ status: 200 });
   });

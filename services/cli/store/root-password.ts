@@ -3,12 +3,11 @@ import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { StorePlace } from '../../../shared/client/store/client.ts';
+import { PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
 import { ROOT } from '../../../shared/kv/rights.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 
-/** As for every password of a store. */
-const LENGTH_MAX = 2_048;
 const WHY = 'the source had login on, and its passwords cannot be copied';
 
 /** What `--root-password-file` holds, without its line end; undefined without the flag. Throws UsageError. */
@@ -37,7 +36,7 @@ export async function askPassword(io: Io, logins: readonly StorePlace['user'][])
 }
 
 function checked(password: string): string {
-  if (password === '' || password.length > LENGTH_MAX || /[\r\n]/.test(password))
-    throw new UsageError(`the password of root must be one line of 1 to ${String(LENGTH_MAX)} characters`);
+  if (password === '' || Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\r\n]/.test(password))
+    throw new UsageError(`the password of root must be one line of 1 to ${String(PASSWORD_BYTES_MAX)} bytes`);
   return password;
 }

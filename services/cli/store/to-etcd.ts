@@ -138,7 +138,7 @@ export class EtcdWriter implements Target {
     for (const perm of keyPermission) await this.#client.call(Auth.roleGrantPermission, { name, perm });
   }
 
-  /** Resolves to whether the user needs a password: etcd cannot check the hashes of Synod. */
+  /** Resolves to whether the user needs a password: etcd 3.4 would take a hash for an empty password. */
   async #writeUser({ name: bytes, roles, options }: User): Promise<boolean> {
     const name = decodeText(bytes);
     const noPassword = options?.noPassword ?? false;

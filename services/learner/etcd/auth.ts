@@ -12,7 +12,7 @@ import type {
   ResponseHeader,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { unsupported } from './errors.ts';
+import { givenHash } from './secrets.ts';
 import type { Change, ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
@@ -24,6 +24,9 @@ export function authService(store: ServedStore): ServedService {
     const { revision } = await store.change(call, request);
     return { header: store.header(revision) };
   };
+  /** As in etcd, a password counts before a hash. */
+  const hashOf = async (password: string, given: string, call: Call): Promise<string> =>
+    password === '' && given !== '' ? givenHash(given) : secrets.hashPassword(password, call);
   return service(served(AuthService), {
     authEnable: (_request, call) => change(call, { $case: 'authEnable', value: { tokenKey: secrets.newTokenKey() } }),
     authDisable: (value, call) => change(call, { $case: 'authDisable', value }),
@@ -34,10 +37,10 @@ export function authService(store: ServedStore): ServedService {
       return { header: store.header(), enabled: isOn, authRevision: BigInt(revision) };
     },
     authenticate: (request, call) => authenticate(store, request, call),
-    userAdd: async ({ name, password, options }, call) => {
+    userAdd: async ({ name, password, hashedPassword: given, options }, call) => {
       // A hash takes long, so nobody else may ask for one.
       await store.requireRoot(call);
-      const hashedPassword = options?.noPassword === true ? '' : await secrets.hashPassword(password, call);
+      const hashedPassword = options?.noPassword === true ? '' : await hashOf(password, given, call);
       return change(call, { $case: 'userAdd', value: { name, options, hashedPassword, password: '' } });
     },
     userGet: async ({ name }, call) => {
@@ -58,10 +61,8 @@ export function authService(store: ServedStore): ServedService {
     userDelete: (value, call) => change(call, { $case: 'userDelete', value }),
     userChangePassword: async ({ name, password, hashedPassword: given }, call) => {
       await store.requireRoot(call);
-      // etcd would store it as a hash of bcrypt, which no learner can check.
-      if (given !== '') throw unsupported('hashedPassword is not supported: give the password itself');
       // Without a password, as in etcd, nobody can log in.
-      const hashedPassword = password === '' ? '' : await secrets.hashPassword(password, call);
+      const hashedPassword = password === '' && given === '' ? '' : await hashOf(password, given, call);
       return change(call, { $case: 'userChangePassword', value: { name, hashedPassword, password: '' } });
     },
     userGrantRole: (value, call) => change(call, { $case: 'userGrantRole', value }),

@@ -1,5 +1,7 @@
 /** Passwords, tokens and random ids. A token is signed with a key that the store holds, so every learner accepts it. */
+import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
+import { BCRYPT_COST, BCRYPT_COSTS, isUsableBcrypt, PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
 import { userOf } from '../../../shared/kv/rights.ts';
 import type { Asker, Rights } from '../../../shared/kv/rights.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
@@ -16,11 +18,13 @@ export interface Cryptography {
   /** HMAC with SHA-256. */
   readonly sign: (key: Uint8Array, data: Uint8Array) => Buffer;
   readonly scrypt: (password: string, salt: Buffer, length: number) => Promise<Buffer>;
+  /** A hash with a new salt, in the form `$2a$`. */
+  readonly bcrypt: (password: Buffer, cost: number) => Promise<string>;
+  readonly matchesBcrypt: (password: Buffer, hash: string) => Promise<boolean>;
   /** In constant time. Both have the same length. */
   readonly isEqual: (a: Uint8Array, b: Uint8Array) => boolean;
 }
 
-const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 /** Hashes of passwords at a time, each some 50 ms of a core. The threads that make them also write to disk. */
 const HASHING_MAX = 3;
@@ -42,16 +46,25 @@ export class Secrets {
     return this.cryptography.randomBytes(HASH_BYTES);
   }
 
-  /** What the store keeps of a password: `scrypt`, salt and hash. */
+  /** What the store keeps of a password. As in etcd, one that bcrypt would cut short is refused. */
   async hashPassword(password: string, call: Call): Promise<string> {
-    const salt = this.cryptography.randomBytes(SALT_BYTES);
-    return `scrypt.${salt.toString('base64url')}.${(await this.#hash(password, salt, call)).toString('base64url')}`;
+    const bytes = Buffer.from(password);
+    if (bytes.length > PASSWORD_BYTES_MAX)
+      throw new SynodError('INVALID_ARGUMENT', `bcrypt: password length exceeds ${PASSWORD_BYTES_MAX} bytes`);
+    return this.#inTurn(call, () => this.cryptography.bcrypt(bytes, BCRYPT_COST));
   }
 
   async isPassword(given: string, kept: string, call: Call): Promise<boolean> {
+    if (isUsableBcrypt(kept)) {
+      // Older versions of etcd took longer passwords, and hashed their beginning.
+      const bytes = Buffer.from(given).subarray(0, PASSWORD_BYTES_MAX);
+      // To etcd, the letter of the version makes no difference.
+      return this.#inTurn(call, () => this.cryptography.matchesBcrypt(bytes, `$2a${kept.slice(3)}`));
+    }
     const [kind, salt = '', hash = ''] = kept.split('.');
     if (kind !== 'scrypt') return false;
-    return this.#isEqual(await this.#hash(given, Buffer.from(salt, 'base64url'), call), hash);
+    const scrypt = (): Promise<Buffer> => this.cryptography.scrypt(given, Buffer.from(salt, 'base64url'), HASH_BYTES);
+    return this.#isEqual(await this.#inTurn(call, scrypt), hash);
   }
 
   /** It is valid as long as the user has this password. It ends with the revision of the rights. */
@@ -70,11 +83,11 @@ export class Secrets {
     return { user: name, revision };
   }
 
-  async #hash(password: string, salt: Buffer, call: Call): Promise<Buffer> {
+  async #inTurn<T>(call: Call, hash: () => Promise<T>): Promise<T> {
     await this.#hashing.acquire(call.source);
     try {
       if (call.isCancelled) throw cancelled();
-      return await this.cryptography.scrypt(password, salt, HASH_BYTES);
+      return await hash();
     } finally {
       this.#hashing.release();
     }
@@ -88,6 +101,17 @@ export class Secrets {
     const other = Buffer.from(base64url, 'base64url');
     return bytes.length === other.length && this.cryptography.isEqual(bytes, other);
   }
+}
+
+/** What the store keeps of a request's `hashedPassword`, which etcd defines as a hash of bcrypt in base64. */
+export function givenHash(hashedPassword: string): string {
+  const hash = Buffer.from(hashedPassword, 'base64').toString();
+  if (isUsableBcrypt(hash)) return hash;
+  const { min, max } = BCRYPT_COSTS;
+  throw new SynodError(
+    'INVALID_ARGUMENT',
+    `hashedPassword must be a hash of bcrypt with a cost from ${min} to ${max}, in base64`,
+  );
 }
 
 /**

@@ -7,6 +7,12 @@ export const nodeCryptography: Cryptography = {
   newHash: () => createHash('sha256'),
   sign: (key, data) => createHmac('sha256', key).update(data).digest(),
   scrypt: promisify(scrypt),
+  // Few stores have users, so the library is loaded on demand. Like scrypt, it works in Node's thread pool.
+  bcrypt: async (password, cost) => {
+    const { genSaltSync, hash } = await import('bcrypt');
+    return hash(password, genSaltSync(cost, 'a'));
+  },
+  matchesBcrypt: async (password, hash) => (await import('bcrypt')).compare(password, hash),
   isEqual: timingSafeEqual,
 };
 
