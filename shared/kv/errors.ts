@@ -61,6 +61,7 @@ export const REFUSALS = {
   'the install names no step': 'INVALID_ARGUMENT',
   'a part of the install is missing': 'INVALID_ARGUMENT',
   'the install has a key twice': 'INVALID_ARGUMENT',
+  'the install has a key without its lease': 'INVALID_ARGUMENT',
   'a record of the install is no key, lease, role or user': 'INVALID_ARGUMENT',
   'a revision or version of the install is out of range': 'INVALID_ARGUMENT',
 } as const satisfies Readonly<Record<string, Code>>;

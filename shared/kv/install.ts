@@ -17,7 +17,7 @@ import type { Head } from './head.ts';
 import { eachKey } from './reading.ts';
 import { rowKeys } from './rows.ts';
 import { settleRights } from './staged-rights.ts';
-import { stage } from './staging.ts';
+import { requireLeases, stage, stageChange } from './staging.ts';
 import type { Tally } from './staging.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
@@ -26,6 +26,8 @@ import { beginCounting } from './usage.ts';
 interface Staged extends Tally {
   readonly replace: boolean;
   parts: number;
+  /** Whether keys have come as changes, which need not wait for their leases. */
+  hasChanges?: true;
 }
 
 /** The row `install`. */
@@ -95,18 +97,23 @@ function* begin(all: WritableRows, head: Head, installs: Installs, replace: bool
   if (!head.hasLeftovers) {
     installs.last++;
     const clock = head.clock + CLOCK_AHEAD_MS;
-    installs.staged = { replace, parts: 0, keys: 0, bytes: 0, revision: 0, hasLongKeys: false, clock };
+    installs.staged = { replace, parts: 0, sub: 0, bytes: 0, revision: 0, hasLongKeys: false, clock };
     yield* beginCounting(idleRowsOf(all, head));
   }
   save(all, installs);
   return { ...DONE, id: installs.staged === undefined ? 0n : BigInt(installs.last) };
 }
 
-function* addPart(idle: WritableRows, staged: Staged, { index, records }: InstallPart): Steps<void> {
+function* addPart(idle: WritableRows, staged: Staged, { index, records, changes }: InstallPart): Steps<void> {
   if (index < staged.parts) return;
   if (index > staged.parts) throw new Refusal('a part of the install is missing');
   for (const [at, { record }] of records.entries()) {
     stage(idle, staged, record);
+    if (at % PAGE === PAGE - 1) yield;
+  }
+  for (const [at, change] of changes.entries()) {
+    stageChange(idle, staged, change);
+    staged.hasChanges = true;
     if (at % PAGE === PAGE - 1) yield;
   }
   staged.parts++;
@@ -121,6 +128,7 @@ function* publish(
   const { parts, origin = { revision: 0n, auth: false }, rootPassword, tokenKey } = how;
   if (parts !== staged.parts) throw new Refusal('a part of the install is missing');
   if (!staged.replace) yield* requireNoKeys(all, head);
+  if (staged.hasChanges === true) yield* requireLeases(idleRowsOf(all, head));
   const login = { isOn: origin.auth, rootHash: rootPassword, tokenKey };
   const rights = yield* settleRights(idleRowsOf(all, head), liveRowsOf(all, head), login);
   head.isUpper = !head.isUpper;

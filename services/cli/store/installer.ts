@@ -2,6 +2,7 @@
 import { ClientError } from '../../../shared/client/index.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
@@ -22,6 +23,7 @@ export class Installer implements Target {
   readonly #id: bigint;
   readonly #signal: AbortSignal;
   #records: SnapshotRecord[] = [];
+  #changes: Event[] = [];
   #bytes = 0;
   #parts = 0;
   /** The part that is on its way while the next one is read. */
@@ -45,14 +47,34 @@ export class Installer implements Target {
   async add(whole: Recorded): Promise<void> {
     for (const record of piecesOf(whole)) {
       const bytes = weightOf(record);
-      if (this.#bytes + bytes > PART_BYTES) await this.#sendPart();
+      if (this.#bytes + bytes > PART_BYTES) await this.flush();
       this.#records.push({ record });
       this.#bytes += bytes;
     }
   }
 
+  /** Puts or deletes a key that may have been added before. Its lease may come later. */
+  async change(event: Event): Promise<void> {
+    const bytes = Math.max(ITEM_BYTES, (event.kv?.key.length ?? 0) + (event.kv?.value.length ?? 0));
+    if (this.#bytes + bytes > PART_BYTES) await this.flush();
+    this.#changes.push(event);
+    this.#bytes += bytes;
+  }
+
+  /** Has all that waits sent as the next part, and resolves when the parts before it have arrived. */
+  flush(): Promise<unknown> {
+    const before = this.#sent;
+    if (this.#bytes === 0) return before;
+    const value = { index: this.#parts++, records: this.#records, changes: this.#changes };
+    this.#sent = before.then(() => this.#send({ $case: 'part', value }, 'none'));
+    // The next part, or `publish`, hears of it.
+    this.#sent.catch(() => undefined);
+    [this.#records, this.#changes, this.#bytes] = [[], [], 0];
+    return before;
+  }
+
   async publish(origin: SnapshotOrigin, rootPassword: string): Promise<InstallResponse> {
-    await this.#sendPart();
+    await this.flush();
     await this.#sent;
     return this.#send({ $case: 'publish', value: { parts: this.#parts, origin, rootPassword } }, 'repeatable');
   }
@@ -63,16 +85,6 @@ export class Installer implements Target {
       // The next install removes it.
       if (!(error instanceof ClientError)) throw error;
     });
-  }
-
-  async #sendPart(): Promise<void> {
-    await this.#sent;
-    if (this.#records.length === 0) return;
-    this.#sent = this.#send({ $case: 'part', value: { index: this.#parts++, records: this.#records } }, 'none');
-    // The next part, or `publish`, hears of it.
-    this.#sent.catch(() => undefined);
-    this.#records = [];
-    this.#bytes = 0;
   }
 
   #send(step: InstallRequest['step'], effect: 'none' | 'repeatable'): Promise<InstallResponse> {

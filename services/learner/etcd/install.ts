@@ -49,15 +49,15 @@ async function settled(store: ServedStore, { id, step }: InstallRequest, call: C
 }
 
 /** The new state must fit into the quota by itself: the one that it replaces does not count. */
-async function admitted(store: ServedStore, id: bigint, { index, records }: InstallPart): Promise<InstallPart> {
+async function admitted(store: ServedStore, id: bigint, part: InstallPart): Promise<InstallPart> {
   const { node, settings } = store;
   const quota = (await settings.quotaNow?.()) ?? settings.quotaBytes;
   if (node.disk !== 'enough' || node.view((rows) => stagedBytes(rows, id)) >= quota)
     throw new Refusal('the install exceeds the quota of the store, or the disk of a learner');
   const ttlMin = BigInt(settings.ttlMin);
-  for (const { record } of records)
+  for (const { record } of part.records)
     if (record?.$case === 'lease' && record.value.grantedTtl < ttlMin) record.value.grantedTtl = ttlMin;
-  return { index, records };
+  return part;
 }
 
 async function hashed(store: ServedStore, publish: InstallPublish, call: Call): Promise<InstallPublish> {

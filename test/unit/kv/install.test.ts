@@ -9,8 +9,9 @@ import { isSwept } from '../../../shared/kv/compaction.ts';
 import { firstRevisionAfter, SKIPPED_REVISIONS } from '../../../shared/kv/first-revision.ts';
 import { revisionOfTime } from '../../../shared/kv/head.ts';
 import { membersOf } from '../../../shared/kv/members.ts';
+import { KIND, rowKeys } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { Event, Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
@@ -36,8 +37,8 @@ function begin(): bigint {
   }
 }
 
-const part = (id: bigint, index: number, records: readonly Recorded[]): InstallResponse =>
-  step(id, { $case: 'part', value: { index, records: records.map((record) => ({ record })) } });
+const part = (id: bigint, index: number, records: readonly Recorded[], changes: Event[] = []): InstallResponse =>
+  step(id, { $case: 'part', value: { index, records: records.map((record) => ({ record })), changes } });
 const publish = (id: bigint, parts = 1, origin = { revision: 5n, auth: false }): InstallResponse =>
   step(id, { $case: 'publish', value: { parts, origin, rootPassword: '' } });
 const key = (name: string, more: Partial<KeyValue> = {}): Recorded => ({
@@ -107,6 +108,34 @@ test('a lease begins its time when the state is published, however long that too
   expect(store.all()).toEqual(['a=v']);
   store.advance(1_000);
   expect(store.all()).toEqual([]);
+});
+
+const put = (name: string, more: Partial<KeyValue> = {}): Event =>
+  Event.create({ kv: key(name, more).value as KeyValue });
+const deletion = (name: string): Event => Event.create({ type: Event_EventType.DELETE, kv: { key: utf8(name) } });
+
+test('changes take the place of staged keys, and leave no row or byte of them behind', () => {
+  const long = 'l'.repeat(5_000);
+  const id = begin();
+  part(id, 0, [key('a')], [put('b', { lease: 8n }), put(long, { lease: 9n }), put('c', { lease: 7n })]);
+  const again = put('a', { value: utf8('new'), modRevision: 6n, version: 4n, lease: 7n });
+  part(id, 1, [], [again, put('b', { modRevision: 6n }), deletion(long), deletion('c'), deletion('never')]);
+  expect(store.all()).toEqual([]);
+  part(id, 2, [LEASE]);
+  publish(id, 3);
+  expect(store.range('\0', '\0').kvs).toMatchObject([{ modRevision: 6n, version: 4n, lease: 7n }, { lease: 0n }]);
+  expect([store.all(), store.head.bytes]).toEqual([['a=new', 'b=v'], 'anewbv'.length]);
+  const rowsOf = (kind: number): number => [...liveRows(store.rows).range(...rowKeys.all(kind))].length;
+  expect([KIND.event, KIND.attached, KIND.trie].map(rowsOf)).toEqual([2, 1, 0]);
+  store.run({ $case: 'leaseRevoke', value: { ID: 7n } });
+  expect(store.all()).toEqual(['b=v']);
+});
+
+test.each([6n, 8n, -1n])('a changed key whose lease %d never comes is not published', (lease) => {
+  const id = begin();
+  part(id, 0, [LEASE], [put('a', { lease: 7n }), put('b', { lease })]);
+  expect(() => publish(id)).toThrow('a key without its lease');
+  expect([store.all(), idleAfterSweeping()]).toEqual([[], 0]);
 });
 
 test('no step that arrives again undoes a later write', () => {

@@ -7,6 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
+import { Event } from "../../../etcd/kv.ts";
 import { SnapshotOrigin, SnapshotRecord } from "./snapshot.ts";
 
 export const protobufPackage = "synod.store.v1";
@@ -38,6 +39,11 @@ export interface InstallPart {
   index: number;
   /** Leases, roles, users and keys; a lease before its keys. A role or user that comes again gets these permissions or roles as well. */
   records: SnapshotRecord[];
+  /**
+   * For a source that goes on changing. After the records, each of these puts or deletes a key, staged or not. The
+   * lease of such a key may come later, up to `publish`.
+   */
+  changes: Event[];
 }
 
 export interface InstallPublish {
@@ -294,7 +300,7 @@ export const InstallBegin: MessageFns<InstallBegin> = {
 };
 
 function createBaseInstallPart(): InstallPart {
-  return { index: 0, records: [] };
+  return { index: 0, records: [], changes: [] };
 }
 
 export const InstallPart: MessageFns<InstallPart> = {
@@ -304,6 +310,9 @@ export const InstallPart: MessageFns<InstallPart> = {
     }
     for (const v of message.records) {
       SnapshotRecord.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.changes) {
+      Event.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -337,6 +346,14 @@ export const InstallPart: MessageFns<InstallPart> = {
             message.records.push(SnapshotRecord.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.changes.push(Event.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -355,6 +372,7 @@ export const InstallPart: MessageFns<InstallPart> = {
       records: globalThis.Array.isArray(object?.records)
         ? object.records.map((e: any) => SnapshotRecord.fromJSON(e))
         : [],
+      changes: globalThis.Array.isArray(object?.changes) ? object.changes.map((e: any) => Event.fromJSON(e)) : [],
     };
   },
 
@@ -366,6 +384,9 @@ export const InstallPart: MessageFns<InstallPart> = {
     if (message.records?.length) {
       obj.records = message.records.map((e) => SnapshotRecord.toJSON(e));
     }
+    if (message.changes?.length) {
+      obj.changes = message.changes.map((e) => Event.toJSON(e));
+    }
     return obj;
   },
 
@@ -376,6 +397,7 @@ export const InstallPart: MessageFns<InstallPart> = {
     const message = createBaseInstallPart();
     message.index = object.index ?? 0;
     message.records = object.records?.map((e) => SnapshotRecord.fromPartial(e)) || [];
+    message.changes = object.changes?.map((e) => Event.fromPartial(e)) || [];
     return message;
   },
 };
