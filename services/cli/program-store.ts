@@ -76,6 +76,7 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
   const copying = add(program, 'import', 'Copy the keys, leases, users and roles of a running etcd into a store.', [
     'synodctl import --from etcd-1:2379',
     'synodctl import --from etcd-1:2379 --user root:secret --replace',
+    'synodctl import --from etcd-1:2379 --follow',
   ]);
   replaceOption(copying)
     .option('--from <address>', 'HOST:PORT of the etcd, or several')
@@ -84,7 +85,13 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
     .option('--from-tls-cert <file>', 'your certificate for the etcd')
     .option('--from-tls-key <file>', 'its private key')
     .option('--to <address>', 'HOST:PORT where the store is served (SYNOD_ENDPOINT; default: the local cluster)')
-    .option('--to-user <name:password>', 'a user of the store');
+    .option('--to-user <name:password>', 'a user of the store')
+    .option('--follow', 'keep the copy up to date, out of sight, and install it at the switch, with the passwords')
+    .option('--switch-file <file>', 'with --follow: create this file to switch (default synod.switch)')
+    .option(
+      '--quiet-time <duration>',
+      'with --follow: switch only if nobody writes to the etcd for so long (default 2s)',
+    );
   placeOptions(copying).action(async (_options: unknown, command: Command) => {
     done(await importStore(optionsOf(command), io));
   });

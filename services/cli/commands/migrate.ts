@@ -10,12 +10,16 @@ import type { StoreClient, StorePlace } from '../../../shared/client/store/clien
 import { parseStore, parseUser } from '../../../shared/ops/store/place.ts';
 import { copy } from '../store/copy.ts';
 import type { Copied, CopyOptions } from '../store/copy.ts';
+import { tooLarge } from '../store/fitting.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
-import { showKey } from '../store/shown.ts';
 import { isRestorable, placeOf, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { originOf, positionOf, recordsOf } from '../store/source.ts';
+import { mirror } from '../mirror/mirror.ts';
+import type { Mirrored } from '../mirror/mirror.ts';
+import { switchOf } from '../mirror/switch.ts';
+import type { SwitchOptions } from '../mirror/switch.ts';
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 
 export interface ReplaceOptions {
@@ -23,7 +27,7 @@ export interface ReplaceOptions {
   readonly rootPasswordFile?: string;
 }
 
-export interface ImportOptions extends StoreOptions, ReplaceOptions {
+export interface ImportOptions extends StoreOptions, ReplaceOptions, SwitchOptions {
   readonly from?: string;
   readonly to?: string;
   readonly toUser?: string;
@@ -73,6 +77,7 @@ export async function restoreStore(path: string, options: ReplaceOptions, contex
 
 export async function importStore(options: ImportOptions, io: Io): Promise<number> {
   const source = sourceOf(options, io);
+  const switching = await switchOf(options);
   const { to, toUser, ...rest } = options;
   const target = await storeContextOf({ ...rest, ...(to === undefined ? {} : { endpoint: to }), user: toUser }, io);
   const how = await copyOptionsOf(options, io, [source.user, target.place.user]);
@@ -81,7 +86,8 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
       await requireOther(from, client);
       for (let tries = 1; ; tries++)
         try {
-          return report(await copyFrom(from, client, how, target), target);
+          if (switching === undefined) return report(await copyFrom(from, client, how, target), target);
+          return report(await mirror(from, client, { ...how, ...switching }, target), target);
         } catch (error) {
           if (!hasReason(error, 'compacted') || tries === TRIES_MAX) throw error;
           io.err('the source has compacted this revision meanwhile: beginning again with its newest one');
@@ -95,7 +101,7 @@ async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, co
   const origin = await originOf(from);
   if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
   const unread: string[] = [];
-  const records = recordsOf(from, origin, (key) => unread.push(`key ${showKey(key)}: its value is too large`));
+  const records = recordsOf(from, origin, (key) => unread.push(tooLarge(key)));
   const copied = await copy(records, to, how, context);
   return { ...copied, refused: [...copied.refused, ...unread] };
 }
@@ -137,13 +143,13 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
   return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS, mayBeEtcd: true };
 }
 
-export function report(copied: Copied, { io, json }: StoreContext): number {
+export function report(copied: Copied | Mirrored, { io, json }: StoreContext): number {
   for (const line of json ? [JSON.stringify(copied)] : linesOf(copied).map((each) => showLine(each))) io.out(line);
   return copied.refused.length === 0 ? OK : EXIT.refused;
 }
 
-function linesOf(copied: Copied): string[] {
-  const { keys, bytes, leases, ended, users, refused, revision, keepsRevisions, isOpen, keptLogin } = copied;
+function linesOf(copied: Copied | Mirrored): string[] {
+  const { keys, leases, ended, users, refused, revision, keepsRevisions, isOpen, keptLogin } = copied;
   const left = [
     ...(keepsRevisions ? [] : ['revisions: etcd gives the keys new ones, so restart the programs that remember them']),
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease had ended`]),
@@ -154,8 +160,12 @@ function linesOf(copied: Copied): string[] {
     ...(refused.length > LINES_MAX ? [`and ${refused.length - LINES_MAX} more (--json lists all)`] : []),
   ];
   const login = keptLogin ? 'stays on, with the users that the store had' : `is ${isOpen ? 'off' : 'on'}`;
+  const size = 'bytes' in copied ? ` (${bytesText(copied.bytes)})` : '';
   return [
-    `${countText(keys, 'key')} (${bytesText(bytes)}) and ${countText(leases, 'lease')} are in the store, at revision ${revision}; login ${login}`,
+    `${countText(keys, 'key')}${size} and ${countText(leases, 'lease')} are in the store, at revision ${revision}; login ${login}`,
+    ...('sourceRevision' in copied
+      ? [`stop the source now: what it gets after its revision ${copied.sourceRevision} is not copied`]
+      : []),
     ...(left.length === 0 ? [] : ['not copied:', ...left.map((line) => `- ${line}`)]),
   ];
 }

@@ -12,7 +12,7 @@ import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { showKey } from './shown.ts';
 
 /** Of a key with its value, as in an etcd with its default settings. */
-const KEY_VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
+export const KEY_VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
 const LONG = `it has more than ${NAME_BYTES_MAX} bytes`;
 
 export class Fitting {
@@ -44,7 +44,7 @@ export class Fitting {
   #takesKey({ key, value, lease }: KeyValue): boolean {
     const bytes = key.length + value.length;
     if (lease !== 0n && !this.#leases.has(idKey(lease))) this.counts.ended++;
-    else if (bytes > KEY_VALUE_BYTES_MAX) this.refused.push(`key ${showKey(key)}: its value is too large`);
+    else if (bytes > KEY_VALUE_BYTES_MAX) this.refused.push(tooLarge(key));
     else {
       this.counts.keys++;
       this.counts.bytes += bytes;
@@ -88,6 +88,10 @@ export class Fitting {
     }
     return taken;
   }
+}
+
+export function tooLarge(key: Uint8Array): string {
+  return `key ${showKey(key)}: its value is too large`;
 }
 
 /** One permission for each range. etcd may keep several, which add up. */

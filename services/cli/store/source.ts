@@ -10,6 +10,7 @@ import {
   MaintenanceService,
   RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { AuthStatusResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, pagesOf } from '../../../shared/client/store/keys.ts';
 
@@ -30,7 +31,7 @@ export async function originOf(client: StoreClient): Promise<Origin> {
   const request = RangeRequest.fromPartial({ ...ALL_KEYS, countOnly: true });
   const { count, header } = await client.call(KVService.range, request, AGAIN);
   const { revision = 0n, clusterId: store = 0n } = header ?? {};
-  return { store, keys: Number(count), revision, auth: await hasUsers(client) };
+  return { store, keys: Number(count), revision, auth: (await authStatusOf(client))?.enabled ?? false };
 }
 
 /** Which store this is, and how far it has come. It reads no key: an operator may install into a store that it may not read. */
@@ -41,12 +42,18 @@ export async function positionOf(client: StoreClient): Promise<Pick<Origin, 'sto
   return { store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
 }
 
-/** etcd tells this only to users, so whoever gets no answer is none. */
-async function hasUsers(client: StoreClient): Promise<boolean> {
+/** The present revision, at the cost of one key. */
+export async function revisionOf(client: StoreClient): Promise<bigint> {
+  const request = RangeRequest.fromPartial({ key: ALL_KEYS.key, countOnly: true });
+  return (await client.call(KVService.range, request, AGAIN)).header?.revision ?? 0n;
+}
+
+/** Undefined for etcd 3.4, which does not have the call. */
+export async function authStatusOf(client: StoreClient): Promise<AuthStatusResponse | undefined> {
   try {
-    return (await client.call(AuthService.authStatus, {}, AGAIN)).enabled;
+    return await client.call(AuthService.authStatus, {}, AGAIN);
   } catch (error) {
-    if (error instanceof ClientError && error.code === 'UNIMPLEMENTED') return false;
+    if (error instanceof ClientError && error.code === 'UNIMPLEMENTED') return undefined;
     throw error;
   }
 }
@@ -59,14 +66,10 @@ export async function* recordsOf(
 ): AsyncGenerator<Recorded, void, undefined> {
   yield { $case: 'origin', value: { revision, auth } };
   const told = new Set<string>();
-  const { leases } = await client.call(LeaseService.leaseLeases, {}, AGAIN);
-  for (let at = 0; at < leases.length; at += LEASES_AT_ONCE) {
-    const some = leases.slice(at, at + LEASES_AT_ONCE).map(({ ID }) => ID);
-    for (const id of some) told.add(idKey(id));
-    for (const lease of await Promise.all(some.map((id) => leaseRecord(client, id))))
-      if (lease !== undefined) yield lease;
-  }
-  yield* rights(client);
+  const ids = await leaseIdsOf(client);
+  for (const id of ids) told.add(idKey(id));
+  yield* leasesOf(client, ids);
+  yield* rightsOf(client);
   for await (const { kvs } of pagesOf(client, ALL_KEYS, { revision, onTooLarge }))
     for (const value of kvs) {
       // It was granted after the leases were listed.
@@ -79,16 +82,32 @@ export async function* recordsOf(
     }
 }
 
+export async function leaseIdsOf(client: StoreClient): Promise<bigint[]> {
+  return (await client.call(LeaseService.leaseLeases, {}, AGAIN)).leases.map(({ ID }) => ID);
+}
+
+/** Those of them that have not ended. */
+export async function* leasesOf(
+  client: StoreClient,
+  ids: readonly bigint[],
+): AsyncGenerator<Recorded, void, undefined> {
+  for (let at = 0; at < ids.length; at += LEASES_AT_ONCE)
+    for (const lease of await Promise.all(ids.slice(at, at + LEASES_AT_ONCE).map((id) => leaseRecord(client, id))))
+      if (lease !== undefined) yield lease;
+}
+
 /** Undefined if it has ended. */
 async function leaseRecord(client: StoreClient, id: bigint): Promise<Recorded | undefined> {
   const { TTL, grantedTTL } = await client.call(LeaseService.leaseTimeToLive, { ID: id, keys: false }, AGAIN);
-  if (TTL < 0n) return undefined;
+  // One that is overdue still has its keys, until etcd gets round to it.
+  if (TTL < 0n && grantedTTL === 0n) return undefined;
   // The answer has whole seconds, and a lease never ends early.
-  const left = TTL + 1n;
+  const left = TTL < 0n ? 1n : TTL + 1n;
   return { $case: 'lease', value: { id, grantedTtl: grantedTTL, ttl: left < grantedTTL ? left : grantedTTL } };
 }
 
-async function* rights(client: StoreClient): AsyncGenerator<Recorded, void, undefined> {
+/** Roles and users, without passwords. */
+export async function* rightsOf(client: StoreClient): AsyncGenerator<Recorded, void, undefined> {
   const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
   const { roles } = await client.call(AuthService.roleList, {}, AGAIN);
   for (const role of roles) {

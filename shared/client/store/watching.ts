@@ -22,6 +22,8 @@ export interface WatchOptions {
   readonly from: bigint;
   /** Ends once everything up to this revision was told. */
   readonly until?: bigint;
+  /** Whether each event has the key as it was before. Default false. */
+  readonly prevKv?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -42,6 +44,8 @@ const TOO_MANY = `this client has ${String(WATCHES_MAX)} watches open (the limit
 /** How many each client has open. */
 const watches = new WeakMap<StoreClient, number>();
 
+type FollowOptions = Omit<WatchOptions, 'until'> & { readonly lostMsMax?: number };
+
 /**
  * Every change from a revision on, once, at whichever address answers. It ends only by an error: once the signal is
  * aborted or the client is closed, with a CompactedError, with a refusal, or when no address has served it for
@@ -50,8 +54,18 @@ const watches = new WeakMap<StoreClient, number>();
 export async function* follow(
   client: StoreClient,
   span: Span,
-  options: Omit<WatchOptions, 'until'> & { readonly lostMsMax?: number },
+  options: FollowOptions,
 ): AsyncGenerator<Event, never, undefined> {
+  for await (const events of followRevisions(client, span, options)) yield* events;
+  throw new Error('a watch has ended without an error');
+}
+
+/** The same in lists, each of which has any number of whole revisions. */
+export async function* followRevisions(
+  client: StoreClient,
+  span: Span,
+  options: FollowOptions,
+): AsyncGenerator<Event[], never, undefined> {
   const count = watches.get(client) ?? 0;
   if (count >= WATCHES_MAX) throw new ClientError('RESOURCE_EXHAUSTED', TOO_MANY, 'none');
   watches.set(client, count + 1);
@@ -63,14 +77,14 @@ export async function* follow(
     // The time limit runs from the loss of a watch: an idle one hears nothing, however long it is served.
     for (let lostAt: number | undefined; !signal.aborted;) {
       try {
-        for await (const { created, events, header } of watch(client, span, { from, signal })) {
+        for await (const { created, events, header } of watch(client, span, { ...options, from, signal })) {
           lostAt = undefined;
           // A learner may end a watch right after it has created it.
           if (!created) backoff.reset();
           const upTo = events.at(-1)?.kv?.modRevision ?? header?.revision ?? 0n;
           // The answer to the creation names the present revision, before the earlier changes are told.
           if (created ? from === 0n : upTo >= from) from = upTo + 1n;
-          yield* events;
+          yield events;
         }
       } catch (error) {
         if (isAborted(signal)) break;
@@ -116,7 +130,7 @@ export async function nextChange(
 export async function* watch(
   client: StoreClient,
   span: Span,
-  { from, until, signal }: WatchOptions,
+  { from, until, prevKv = false, signal }: WatchOptions,
 ): AsyncGenerator<WatchResponse, void, undefined> {
   const connection = await within({ signal }, () => client.connection()).catch((error: unknown) => {
     if (error instanceof ClientError) client.failed(error);
@@ -128,7 +142,7 @@ export async function* watch(
   // Errors reach the loop that reads the stream. Without a loop, they would end the process.
   stream.on('error', () => undefined);
   // Without fragments, an answer may be larger than a message of gRPC.
-  const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from, fragment: true });
+  const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from, prevKv, fragment: true });
   stream.write({ requestUnion: { $case: 'createRequest', value: create } });
   const asking = askForProgress(client, connection, stream, until !== undefined);
   // At once, because a loop that is busy elsewhere may never come back, and the timer would keep the process alive.

@@ -1,0 +1,54 @@
+/** What has happened at a source since a revision, with nothing left out. */
+import { idKey } from '../../../shared/base/id-key.ts';
+import { CompactedError } from '../../../shared/client/errors.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { ALL_KEYS } from '../../../shared/client/store/keys.ts';
+import { followRevisions } from '../../../shared/client/store/watching.ts';
+import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { leaseIdsOf } from '../store/source.ts';
+
+export interface Stretch {
+  readonly after: bigint;
+  /** Default: no end. Then the source is waited for, however long it is away. */
+  readonly upTo?: bigint;
+  readonly prevKv?: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** In lists of whole revisions. Throws a CompactedError if the source no longer tells all of them. */
+export async function* changesOf(
+  source: StoreClient,
+  { after, upTo, ...options }: Stretch,
+): AsyncGenerator<Event[], void, undefined> {
+  if (after === upTo) return;
+  let last = after;
+  // Not from the next one: at the very revision of a compaction, some versions of etcd keep quiet about deletions.
+  const how = { ...options, from: after, lostMsMax: upTo === undefined ? Infinity : source.timeoutMs };
+  for await (const all of followRevisions(source, ALL_KEYS, how)) {
+    const events = all.filter((each) => revisionIn(each) > after && (upTo === undefined || revisionIn(each) <= upTo));
+    for (const event of events) {
+      // Every revision changes some key.
+      if (revisionIn(event) > last + 1n) throw new CompactedError(Number(revisionIn(event)));
+      last = revisionIn(event);
+    }
+    yield events;
+    if (last === upTo) return;
+  }
+}
+
+export function revisionIn({ kv }: Event): bigint {
+  return kv?.modRevision ?? 0n;
+}
+
+/** The first key that a client has changed. Leases end by themselves once their holders are stopped: that is no write. */
+export async function firstWriteIn(source: StoreClient, stretch: Stretch): Promise<KeyValue | undefined> {
+  if (stretch.after === stretch.upTo) return undefined;
+  const alive = new Set((await leaseIdsOf(source)).map(idKey));
+  for await (const events of changesOf(source, { ...stretch, prevKv: true }))
+    for (const { type, kv = KeyValue.create(), prevKv } of events) {
+      const lease = prevKv?.lease ?? 0n;
+      if (type !== Event_EventType.DELETE || lease === 0n || alive.has(idKey(lease))) return kv;
+    }
+  return undefined;
+}

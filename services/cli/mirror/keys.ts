@@ -1,0 +1,82 @@
+/** Keeps the staged keys of an install equal to those of a running source. */
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
+import { Event, Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { progressOf } from '../store/copy.ts';
+import { KEY_VALUE_BYTES_MAX, tooLarge } from '../store/fitting.ts';
+import type { Installer } from '../store/installer.ts';
+import type { StoreContext } from '../store/place.ts';
+import type { Origin } from '../store/source.ts';
+import { changesOf, revisionIn } from './changes.ts';
+import type { Stretch } from './changes.ts';
+
+export class MirroredKeys {
+  /** Of the source. The installer has all of this revision. */
+  revision: bigint;
+  /** How many keys the source had at that revision, by what it has told. */
+  count: number;
+  /** Why keys are left out, by their names. A later change may mend that. */
+  readonly refused = new Map<string, string>();
+  readonly #source: StoreClient;
+  readonly #installer: Installer;
+  readonly #context: StoreContext;
+
+  constructor(source: StoreClient, { revision, keys }: Origin, installer: Installer, context: StoreContext) {
+    this.revision = revision;
+    this.count = keys;
+    this.#source = source;
+    this.#installer = installer;
+    this.#context = context;
+  }
+
+  /** Stages the keys of the first revision. They go as changes, because their leases come only at the switch. */
+  async copy(): Promise<void> {
+    const sayProgress = progressOf(this.#context);
+    const counts = { keys: 0, bytes: 0 };
+    const onTooLarge = (key: Uint8Array): void => {
+      this.#refuse(key);
+    };
+    const how = { effect: 'none', attemptMs: this.#source.timeoutMs, signal: this.#context.io.signal } as const;
+    const readPage = (request: RangeRequest): Promise<RangeResponse> => this.#source.ask(KVService.range, request, how);
+    for await (const { kvs } of pagesOf(this.#source, ALL_KEYS, { revision: this.revision, onTooLarge, readPage })) {
+      for (const kv of kvs) {
+        await this.#stage(Event_EventType.PUT, kv);
+        counts.keys++;
+        counts.bytes += kv.key.length + kv.value.length;
+      }
+      sayProgress(counts);
+    }
+  }
+
+  /** Stages what has changed since. Its signal ends it between two revisions, so it can be called again. */
+  async follow(stretch: Omit<Stretch, 'after'>): Promise<void> {
+    for await (const events of changesOf(this.#source, { ...stretch, after: this.revision })) {
+      for (const { type, kv = KeyValue.create() } of events) {
+        await this.#stage(type, kv);
+        if (type === Event_EventType.DELETE) this.count--;
+        else if (kv.version === 1n) this.count++;
+      }
+      const last = events.at(-1);
+      if (last !== undefined) this.revision = revisionIn(last);
+    }
+  }
+
+  #stage(type: Event_EventType, kv: KeyValue): Promise<void> {
+    const { key, value } = kv;
+    if (type === Event_EventType.PUT && key.length + value.length > KEY_VALUE_BYTES_MAX) {
+      this.#refuse(key);
+      // An older value must not pass for the present one.
+      return this.#installer.change(Event.create({ type: Event_EventType.DELETE, kv: { key } }));
+    }
+    if (this.refused.size > 0) this.refused.delete(nameOf(key));
+    return this.#installer.change({ type, kv, prevKv: undefined });
+  }
+
+  #refuse(key: Uint8Array): void {
+    // At once, while there is time to do something about it.
+    if (!this.refused.has(nameOf(key))) this.#context.io.err(`will not be copied: ${tooLarge(key)}`);
+    this.refused.set(nameOf(key), tooLarge(key));
+  }
+}

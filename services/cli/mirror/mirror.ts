@@ -1,0 +1,206 @@
+/**
+ * `import --follow`: one install that stays open while the source is in use. Only the switch needs the source's clients
+ * to be stopped, and it reads no key that has not changed.
+ */
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { messageOf } from '../../../shared/base/errors.ts';
+import { sleep } from '../../../shared/base/retry.ts';
+import { ClientError } from '../../../shared/client/index.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { mayPass } from '../../../shared/client/store/errors.ts';
+import { linkedTo } from '../../../shared/client/streams.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { countText, showLine } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { realClock } from '../../../shared/process/clock.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { installed, PROGRESS_MS, transfer } from '../store/copy.ts';
+import type { Copied, CopyOptions, Transferred } from '../store/copy.ts';
+import { Installer } from '../store/installer.ts';
+import type { StoreContext } from '../store/place.ts';
+import { showKey } from '../store/shown.ts';
+import { leaseIdsOf, leasesOf, originOf, revisionOf } from '../store/source.ts';
+import { firstWriteIn } from './changes.ts';
+import { MirroredKeys } from './keys.ts';
+import type { Switch } from './switch.ts';
+import { usersOf, versionOf } from './users.ts';
+import type { Users } from './users.ts';
+
+export interface Mirrored extends Omit<Copied, 'bytes'> {
+  /** The last revision of the source that the store has. */
+  readonly sourceRevision: number;
+}
+
+/** How often changes are sent on, and the switch is looked for. */
+const LOOK_MS = 200;
+
+/** If it rejects, the store is as it was, unless the outcome is unknown. */
+export async function mirror(
+  source: StoreClient,
+  target: StoreClient,
+  options: CopyOptions & Switch,
+  context: StoreContext,
+): Promise<Mirrored> {
+  let running!: Mirror;
+  const fill = async (installer: Installer): Promise<Transferred> => {
+    const users = await usersOf(source, context);
+    const origin = await originOf(source);
+    if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
+    const keys = new MirroredKeys(source, origin, installer, context);
+    await keys.copy();
+    running = new Mirror({ source, installer, keys, options, context }, users);
+    return transfer(await running.untilSwitch(), installer, options, context);
+  };
+  const open = (): Promise<Installer> =>
+    Installer.begin(target, options.replace, context.io.signal).catch((error: unknown) => {
+      if (!(error instanceof ClientError) || error.code !== 'UNIMPLEMENTED') throw error;
+      throw new UsageError('--follow needs a store of Synod as its target. For an etcd, see snapshot save --format');
+    });
+  const { bytes: _bytes, ...copied } = await installed(open, fill, context);
+  return running.completed(copied);
+}
+
+interface Parts {
+  readonly source: StoreClient;
+  readonly installer: Installer;
+  readonly keys: MirroredKeys;
+  readonly options: Switch;
+  readonly context: StoreContext;
+}
+
+class Mirror {
+  readonly #parts: Parts;
+  #users: Users;
+  #said = { line: '', at: -Infinity };
+
+  constructor(parts: Parts, users: Users) {
+    this.#parts = parts;
+    this.#users = users;
+  }
+
+  /** Follows the source until a switch finds it quiet. Returns what the staged keys lack to be its whole state. */
+  async untilSwitch(): Promise<Recorded[]> {
+    const { options, context } = this.#parts;
+    const { io, json } = context;
+    for (;;) {
+      if (!json) io.out(showLine(`to switch, stop the clients that write, and then create the file ${options.file}`));
+      await this.#followUntilAsked();
+      await rm(options.file, { force: true });
+      const rest = await this.#settle().catch(whyAway);
+      io.signal.throwIfAborted();
+      if (typeof rest !== 'string') return rest;
+      if (json) io.out(JSON.stringify({ notSwitched: rest }));
+      else io.err(showLine(`not switched, and still following: ${rest}`));
+    }
+  }
+
+  /** After the install, which nothing can undo: so a failure to look at the source once more is only reported. */
+  async completed(copied: Omit<Copied, 'bytes'>): Promise<Mirrored> {
+    const { keys } = this.#parts;
+    const late = await this.#lateChanges().catch((error: unknown) => [
+      `perhaps the last writes: the source could not be checked after the switch: ${messageOf(error)}`,
+    ]);
+    return {
+      ...copied,
+      keys: keys.count - keys.refused.size,
+      refused: [...late, ...copied.refused, ...keys.refused.values()],
+      sourceRevision: Number(keys.revision),
+    };
+  }
+
+  async #followUntilAsked(): Promise<void> {
+    const { keys, context } = this.#parts;
+    const over = linkedTo(context.io.signal);
+    const { signal } = over;
+    const following = keys.follow({ signal }).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
+    try {
+      await Promise.race([following, this.#lookUntilAsked(signal)]);
+    } finally {
+      over.abort();
+      await following;
+    }
+    context.io.signal.throwIfAborted();
+  }
+
+  async #lookUntilAsked(signal: AbortSignal): Promise<void> {
+    const { source, installer, keys, options } = this.#parts;
+    while (!signal.aborted && !existsSync(options.file)) {
+      await installer.flush();
+      if (performance.now() - this.#said.at >= PROGRESS_MS) {
+        const before = keys.revision;
+        const newest = await revisionOf(source).catch(whyAway);
+        if (typeof newest !== 'string' && newest < before) throw diverged(`it is back at revision ${newest}`);
+        this.#say(newest);
+      }
+      await sleep(realClock, LOOK_MS, signal);
+    }
+  }
+
+  /** `newest`: the revision of the source, or why it is not known. */
+  #say(newest: bigint | string): void {
+    const { io, json } = this.#parts.context;
+    const revision = Number(this.#parts.keys.revision);
+    const behind = typeof newest === 'string' ? null : Math.max(0, Number(newest) - revision);
+    const state = behind === null ? newest : behind === 0 ? 'up to date' : `${countText(behind, 'revision')} behind`;
+    const line = json
+      ? JSON.stringify({ following: { revision, behind } })
+      : showLine(`following at revision ${revision}: ${state}`);
+    if (line !== this.#said.line) io.out(line);
+    this.#said = { line, at: performance.now() };
+  }
+
+  /** Stages the last changes, and returns the rest of the state; or why this is no time to switch. */
+  async #settle(): Promise<Recorded[] | string> {
+    const { source, keys, options, context } = this.#parts;
+    const { signal } = context.io;
+    const asked = await revisionOf(source);
+    const quiet = sleep(realClock, options.quietMs, signal);
+    await this.#catchUp(asked);
+    await quiet;
+    // Before the last revision is read: a lease that is missing here has lost its keys by then.
+    const leases: Recorded[] = [];
+    for await (const lease of leasesOf(source, await leaseIdsOf(source))) leases.push(lease);
+    this.#users = await usersOf(source, context, this.#users);
+    const { revision, keys: count } = await originOf(source);
+    await this.#catchUp(revision);
+    if (count !== keys.count) throw diverged(`it has ${countText(count, 'key')}, and has told of ${keys.count}`);
+    const write = await firstWriteIn(source, { after: asked, upTo: revision, signal });
+    if (write !== undefined) return `the source is still written to: ${textOf(write)}`;
+    const { auth, records } = this.#users;
+    return [{ $case: 'origin', value: { revision, auth } }, ...leases, ...records];
+  }
+
+  async #catchUp(upTo: bigint): Promise<void> {
+    const { keys, context } = this.#parts;
+    if (upTo < keys.revision) throw diverged(`it is back at revision ${upTo}`);
+    await keys.follow({ upTo, signal: context.io.signal });
+  }
+
+  async #lateChanges(): Promise<string[]> {
+    const { source, keys, context } = this.#parts;
+    const stretch = { after: keys.revision, upTo: await revisionOf(source), signal: context.io.signal };
+    const write = await firstWriteIn(source, stretch);
+    return [
+      ...(write === undefined ? [] : [`writes to the source during the switch, beginning with ${textOf(write)}`]),
+      ...((await versionOf(source)) === this.#users.version ? [] : ['changes of users or roles during the switch']),
+    ];
+  }
+}
+
+function textOf({ key, modRevision }: KeyValue): string {
+  return `key ${showKey(key)} at revision ${modRevision}`;
+}
+
+/** An outage is no reason to give up what is staged. */
+function whyAway(error: unknown): string {
+  if (error instanceof ClientError && mayPass(error)) return error.message;
+  throw error;
+}
+
+function diverged(how: string): ClientError {
+  const message = `the source is not what was mirrored: ${how}. Was it restored meanwhile? Run the same again`;
+  return new ClientError('FAILED_PRECONDITION', message, 'none');
+}

@@ -1,0 +1,55 @@
+/**
+ * The users and roles of a running source. Only a snapshot has the hashes of their passwords, and it takes as long as
+ * the source is large. So one is read ahead, and another at the switch only if something may have changed.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreContext } from '../store/place.ts';
+import { saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
+import { authStatusOf, rightsOf } from '../store/source.ts';
+
+export interface Users {
+  /** Whether login is on. */
+  readonly auth: boolean;
+  readonly records: readonly Recorded[];
+  /** Changes with any user, password or role. Undefined if the source does not tell. */
+  readonly version: string | undefined;
+}
+
+export async function versionOf(source: StoreClient): Promise<string | undefined> {
+  const status = await authStatusOf(source);
+  return status && `${status.enabled} ${status.authRevision}`;
+}
+
+/** `known`: what an earlier call has returned. */
+export async function usersOf(source: StoreClient, { io, json }: StoreContext, known?: Users): Promise<Users> {
+  const version = await versionOf(source);
+  if (version !== undefined && version === known?.version) return known;
+  const records: Recorded[] = [];
+  const { users } = await source.call(AuthService.userList, {}, { repeatable: true });
+  if (users.length === 0) {
+    for await (const record of rightsOf(source)) records.push(record);
+    return { auth: false, records, version };
+  }
+  if (!json) io.out('reading users and passwords from a snapshot of the source');
+  const folder = await mkdtemp(join(tmpdir(), 'synod-import-'));
+  try {
+    const file = join(folder, 'snapshot');
+    await saveSnapshot(source, file, io.signal);
+    return await withSnapshot(file, async (all) => {
+      let auth = false;
+      for await (const record of all) {
+        if (record.$case === 'key') break;
+        if (record.$case === 'origin') auth = record.value.auth;
+        if (record.$case === 'role' || record.$case === 'user') records.push(record);
+      }
+      return { auth, records, version };
+    });
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+}
