@@ -19,6 +19,7 @@ import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { payloadOf } from '../../../shared/trace/proposal-match.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { range } from '../../../shared/kv/range.ts';
+import { deadlines } from '../../../shared/kv/renewals.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
@@ -114,7 +115,7 @@ test('a snapshot reads only a few thousand keys at a time, however short they ar
   const served = {
     header: () => undefined,
     ports: { secrets: { cryptography: nodeCryptography } },
-    node: { now: 0 },
+    node: { now: 0, deadlines: (rows: ReadableRows) => deadlines(rows, new Map()) },
     read: (_call: unknown, _serializable: boolean, work: (...values: unknown[]) => Steps<unknown>) => {
       reads++;
       return atOnce(work(store.rows, store.head, { manage: () => undefined }));
@@ -155,7 +156,7 @@ test('a subscriber that takes nothing does not keep the records of its entries',
   };
   const node = {
     store: { read, progress: () => ({ first: 0, next: 2 }) },
-    waiting: { listen: () => () => undefined },
+    waiting: { listen: () => () => undefined, attend: () => () => undefined },
     stopped: { of: () => undefined },
   };
   const stream = new Stream();
