@@ -1,5 +1,5 @@
 /**
- * Goal: no change makes puts or gets dearer unnoticed. Method: the built roles, with their gRPC, in one process in virtual time; what they
+ * Goal: no change makes puts, gets, lists or renewals dearer unnoticed. Method: the built roles, with their gRPC, in one process in virtual time; what they
  * send, sync and compute is counted, never timed, and compared with budget.txt.
  */
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -67,6 +67,7 @@ class End extends Duplex {
   readonly localAddress = HOST;
   readonly remoteAddress = HOST;
   readonly remotePort: number;
+  bytesRead = 0;
   bytesWritten = 0;
   other: End | undefined;
   readonly #owner: string | undefined;
@@ -92,6 +93,14 @@ class End extends Duplex {
     return this;
   }
 
+  ref(): this {
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
+
   override _read(): void {}
 
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
@@ -101,7 +110,7 @@ class End extends Duplex {
     if (this.#leavingAt !== schedule.now) {
       const chunks: Buffer[] = [];
       [this.#leaving, this.#leavingAt] = [chunks, schedule.now];
-      other?.later(() => other.push(Buffer.concat(chunks)));
+      other?.later(() => other.#receive(Buffer.concat(chunks)));
     }
     // The writer may use its buffer again.
     this.#leaving?.push(Buffer.from(chunk));
@@ -111,6 +120,11 @@ class End extends Duplex {
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.other?.later(() => this.other?.destroy());
     done(error);
+  }
+
+  #receive(bytes: Buffer): void {
+    this.bytesRead += bytes.length;
+    this.push(bytes);
   }
 
   #count(owner: string, chunk: Buffer): void {

@@ -4,7 +4,7 @@ import { portOf } from '../../services/local/layout.ts';
 import { Member } from '../../services/local/embedded/member.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { framed } from '../../shared/rpc/server/output.ts';
-import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, LeaseService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { LoadConnection } from '../bench/load-connection.ts';
 import type { Request } from '../bench/load-connection.ts';
 import { DELAY_MS, member, sent } from './network.ts';
@@ -39,6 +39,20 @@ const get = (number: number): Request => ({
   path: KVService.range.path,
   framed: framed(KVService.range.requestSerialize(RangeRequest.fromPartial({ key: keyOf(number) }))),
 });
+const list = (): Request => ({
+  path: KVService.range.path,
+  framed: framed(
+    KVService.range.requestSerialize(RangeRequest.fromPartial({ key: keyOf(0), rangeEnd: Buffer.from('key0') })),
+  ),
+});
+const grant = (number: number): Request => ({
+  path: LeaseService.leaseGrant.path,
+  framed: framed(LeaseService.leaseGrant.requestSerialize({ ID: BigInt(number + 1), TTL: 3_600n })),
+});
+const renewal = (number: number): Request => ({
+  path: LeaseService.leaseKeepAlive.path,
+  framed: framed(LeaseService.leaseKeepAlive.requestSerialize({ ID: BigInt(number + 1) })),
+});
 
 /** The journals of all acceptors. */
 const journals = { syncs: 0, bytes: 0 };
@@ -54,16 +68,21 @@ export async function countAll(
   const callers = (addresses: readonly string[]): Caller[] =>
     Array.from({ length: CONNECTIONS }, (_, at) => new Caller(addresses[at % addresses.length] as string));
   const [atOne, atAll] = [callers(stores.slice(0, 1)), callers(stores)];
+  const renewer = new Caller(stores[0] as string, true);
+  await atOnce(atAll, grant);
   // All keys exist, and every learner has its stream to the leader.
   await atOnce(atAll, put);
   // The learners compare the log once it rests, and the acceptors then write its floor.
-  await after(4 * SCENE_MS - (schedule.now % SCENE_MS));
+  // All scenes lie between two of the looks that roles take at each other every ten seconds.
+  await after(12 * SCENE_MS - schedule.now);
   const scenes = {
     idle: async () => 0,
     '50 lone puts': () => alone(atOne[0] as Caller, put),
     '1,000 puts at once': () => atOnce(atOne, put),
     '50 lone gets': () => alone(atOne[0] as Caller, get),
     '1,000 gets at once': () => atOnce(atOne, get),
+    'a list of 1,000 keys': () => timed((atOne[0] as Caller).call([list()])),
+    '1,000 renewals': () => atOnce([renewer], renewal),
   };
   const counted: Record<string, Counted> = {};
   await takeWork();
@@ -117,12 +136,12 @@ class Caller {
   #waiting: Request[] = [];
   #onAll = (): void => undefined;
 
-  constructor(address: string) {
+  constructor(address: string, isStream = false) {
     const request = (): Request => this.#waiting.shift() as Request;
     const onAnswer = (): void => {
       if (this.#connection.answers === this.#connection.begun) this.#onAll();
     };
-    const load = { port: portOf(address), isTls: false, isStream: false, inFlight: 0, calls: 0, request, onAnswer };
+    const load = { port: portOf(address), isTls: false, isStream, inFlight: 0, calls: 0, request, onAnswer };
     this.#connection = new LoadConnection(load, (error) => {
       throw error;
     });

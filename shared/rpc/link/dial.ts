@@ -1,6 +1,7 @@
 /** From an address to a socket: the name, TCP, and TLS. */
 import { once } from 'node:events';
-import { isIP, Socket } from 'node:net';
+import { connect, isIP } from 'node:net';
+import type { Socket } from 'node:net';
 import { messageOf } from '../../base/errors.ts';
 import { FAILED } from '../call-error.ts';
 import { hostOf, requireLoopback } from '../loopback.ts';
@@ -27,11 +28,13 @@ export async function dial(
   const hosts = isName ? (await lookUp(host)).map((each) => each.address) : [host];
   if (hosts.length === 0 || signal.aborted) return FAILED.name(address);
   // Each error is followed by `close`.
-  const sockets = hosts.map(() => new Socket({ signal }).on('error', () => undefined));
+  const sockets = hosts.map((each) =>
+    connect({ host: each, port, noDelay: true, signal }).on('error', () => undefined),
+  );
   let tcp: Socket | undefined;
   try {
     // A name stands for one member, which may listen at only one of its addresses.
-    tcp = await Promise.any(sockets.map((each, at) => connected(each, hosts[at] ?? host, port)));
+    tcp = await Promise.any(sockets.map((each) => once(each, 'connect').then(() => each)));
     for (const other of sockets) if (other !== tcp) other.destroy();
     if (isLoopbackOnly) requireLoopback(tcp);
     // TLS names hosts, not addresses (RFC 6066, section 3).
@@ -40,9 +43,4 @@ export async function dial(
     tcp?.destroy();
     return FAILED.connect(error instanceof AggregateError ? error.errors.map(messageOf).join('; ') : messageOf(error));
   }
-}
-
-async function connected(socket: Socket, host: string, port: number): Promise<Socket> {
-  await once(socket.setNoDelay().connect(port, host), 'connect');
-  return socket;
 }

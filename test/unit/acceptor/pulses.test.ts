@@ -1,5 +1,4 @@
 /** Goal: heartbeats cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
-import { EventEmitter } from 'node:events';
 import { expect, test } from '@jest/globals';
 import { MemberStream } from '../../../shared/host/member.ts';
 import type { Member, MemberPorts } from '../../../shared/host/member.ts';
@@ -22,10 +21,14 @@ test('one encoding of a pulse serves all four kinds of frames', () => {
 test('a frame that has a pulse keeps its welcome, its messages and its configuration; a second welcome is dropped (R14)', () => {
   type Frame = Parameters<typeof pulseOf>[0];
   const nothing = (): void => undefined;
-  const call = Object.assign(new EventEmitter(), { write: () => true });
+  let onMessage: (bytes: Buffer) => void = nothing;
+  const bidi = (_method: unknown, answers: { onMessage: typeof onMessage }) => {
+    ({ onMessage } = answers);
+    return { send: () => true };
+  };
   const [answered, passed]: [number[], Frame[]] = [[], []];
   const member = {
-    ...{ role: 'acceptor', id: 1, connection: { bidi: () => call }, heard: nothing, works: nothing },
+    ...{ role: 'acceptor', id: 1, connection: { bidi }, heard: nothing, works: nothing },
     answered: (sentAt: number) => answered.push(sentAt),
   };
   const alone: Frame = { welcome: undefined, messages: [], pulse: 0 };
@@ -48,8 +51,8 @@ test('a frame that has a pulse keeps its welcome, its messages and its configura
     welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: 1 }),
     onFrame: (frame) => passed.push(frame),
   }).start();
-  for (const at of frames.keys()) call.emit('data', Buffer.of(at));
-  call.emit('data', Buffer.of(0));
+  for (const at of frames.keys()) onMessage(Buffer.of(at));
+  onMessage(Buffer.of(0));
   expect(passed).toEqual(shared);
   expect(answered).toEqual([5, 6]);
 });

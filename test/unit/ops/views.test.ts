@@ -115,7 +115,7 @@ test('a snapshot reads only a few thousand keys at a time, however short they ar
   const served = {
     header: () => undefined,
     ports: { secrets: { cryptography: nodeCryptography } },
-    node: { now: 0, deadlines: (rows: ReadableRows) => deadlines(rows, new Map()) },
+    node: { now: 0, deadlines: (rows: ReadableRows) => deadlines(rows, {}) },
     read: (_call: unknown, _serializable: boolean, work: (...values: unknown[]) => Steps<unknown>) => {
       reads++;
       return atOnce(work(store.rows, store.head, { manage: () => undefined }));
