@@ -51,10 +51,11 @@ async function play(parts: readonly Part[], setup: Partial<Setup> = {}): Promise
 }
 
 test('every learner has a value of a leader before it would ask a proposer', async () => {
-  for (const { slots, at } of await play([propose(1_000), propose(4_000)])) {
+  // Not at a full second, when simulated learners open their streams anew, and votes that had gathered are lost.
+  for (const { slots, at } of await play([propose(1_000), propose(4_300)])) {
     // The first slot opens the session.
     expect(slots).toBe(3);
-    expect(at).toBeLessThan(4_200);
+    expect(at).toBeLessThan(4_500);
   }
 });
 
