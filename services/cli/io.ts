@@ -1,6 +1,7 @@
 /** The outside of a command, which tests can replace. */
 import { createInterface } from 'node:readline/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SynodError } from '../../shared/base/errors.ts';
 import { storeUrlAt } from '../../shared/client/addresses.ts';
 import { listens } from '../../shared/rpc/listens.ts';
 import type { Surroundings } from '../../shared/ops/endpoints.ts';
@@ -110,6 +111,13 @@ export async function readLine({ input }: Pick<Io, 'input'>): Promise<string> {
     if (typed.includes('\n')) break;
   }
   return typed.split('\n')[0]?.trim() ?? '';
+}
+
+/** Asks whether to go on with what was shown. Rejects unless the answer is yes. */
+export async function requireYes(io: Pick<Io, 'input' | 'err'>): Promise<void> {
+  io.err('Go on? Type yes:');
+  if (!/^y(es)?$/i.test(await readLine(io)))
+    throw new SynodError('CANCELLED', 'the answer was not yes; scripts give --yes');
 }
 
 /** Reads a line at the terminal without showing it. Rejects after Ctrl-C or Ctrl-D. */

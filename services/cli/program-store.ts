@@ -5,6 +5,7 @@ import type { AlarmOptions, CompactOptions, KeysOptions, PutOptions, TxnOptions 
 import { diffKey, showKeyHistory } from './commands/kv-history.ts';
 import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './commands/kv-hold.ts';
 import type { HoldOptions } from './commands/kv-hold.ts';
+import { undoKeys } from './commands/kv-undo.ts';
 import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
 import type { ImportOptions, ReplaceOptions } from './commands/migrate.ts';
 import type { Io } from './io.ts';
@@ -217,6 +218,33 @@ function historyCommands(kv: Command, add: Add, store: Store): void {
       ]),
     ),
   ).action(store(([key = '', ...revisions], options, context) => diffKey(key, revisions, options, context)));
+  storeOptions(
+    add(
+      kv,
+      'undo',
+      'Bring keys back to what they were, by ordinary writes, and delete those that were made since. It first shows what would change, and asks. A key that changes after that is left as it is, with exit code 1. It writes 100 keys at a time; if it is cut off, run it again.',
+      [
+        'synodctl kv undo --prefix config/ --to 4711',
+        'synodctl kv undo --prefix config/ --to 2027-01-05T09:30:00Z --from backups',
+      ],
+    ),
+  )
+    .option('--prefix <text>', 'all keys that begin so')
+    .option('--all', 'all keys of the store')
+    .option(
+      '--to <point>',
+      'a revision; with --from also a time, such as "2027-01-05 09:30" (local), or 10m for so long ago',
+    )
+    .option('--without-lease', 'keys whose lease has ended come back without one (default: they are skipped)')
+    .option('--dry-run', 'only show what would change')
+    .option('--yes', 'do not ask for confirmation')
+    .option('--from <where>', "a backup: DIR or s3://bucket/prefix (default: the store's history)")
+    .option('--key-file <file>', 'the key with which the backup is encrypted')
+    .option('--store <name>', 'the store in the backup, by name or number (default: default)')
+    .option('--other-store', 'that may be another store than the one that is written, or one of another cluster')
+    .option('--scratch <dir>', 'where a temporary copy of the backup is made (default: TMPDIR)')
+    // Only here has --prefix a value, so `Options` does not describe these.
+    .action(store((_args, options: object, context) => undoKeys(options, context)));
   storeOptions(
     add(kv, 'compact [revision]', 'Drop what was replaced before a revision, to free space.', [
       'synodctl kv compact 100000',

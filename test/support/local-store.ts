@@ -2,7 +2,7 @@
 import { gateway } from '../../services/learner/etcd/grpc/gateway.ts';
 import { pagesOf } from '../../services/learner/etcd/grpc/pages.ts';
 import { storeServing } from '../../services/learner/etcd/grpc/services.ts';
-import { numberOf } from '../../services/learner/etcd/grpc/cryptography.ts';
+import { numberOf } from '../../shared/host/store-ids.ts';
 import type { ServedStore, StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import type { StoreNode } from '../../services/learner/etcd/node.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';

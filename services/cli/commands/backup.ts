@@ -111,7 +111,7 @@ function pointOf({ at, revision }: BackupOptions): Point {
   return at === undefined ? 'newest' : { time: parseTime(at, '--at', Date.now()) };
 }
 
-async function withCatalog<T>(
+export async function withCatalog<T>(
   where: string,
   { keyFile }: BackupOptions,
   io: Io,
@@ -128,7 +128,7 @@ async function withCatalog<T>(
   }
 }
 
-async function workOf(options: BackupOptions, io: Io): Promise<Work & { wants: (log: string) => boolean }> {
+export async function workOf(options: BackupOptions, io: Io): Promise<Work & { wants: (log: string) => boolean }> {
   const { without = [], scratch, json = false } = options;
   const needed = without.find((log) => log === RETENTION_LOG || log === STORES_LOG);
   if (needed !== undefined) throw new UsageError(`--without ${needed}: the other logs cannot do without that one`);

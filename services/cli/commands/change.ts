@@ -26,7 +26,7 @@ import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { readLine } from '../io.ts';
+import { requireYes } from '../io.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 
 export interface ChangeOptions {
@@ -149,11 +149,7 @@ async function agree(
   const stops = risksOf(plan).find(({ kind }) => kind === 'stops' || kind === 'unlearned');
   if (stops !== undefined && force !== true)
     throw new SynodError('FAILED_PRECONDITION', `${stops.text} Repair that first, or give --force`);
-  if (yes !== true) {
-    io.err('Go on? Type yes:');
-    if (!/^y(es)?$/i.test(await readLine(io)))
-      throw new SynodError('CANCELLED', 'the answer was not yes; scripts give --yes');
-  }
+  if (yes !== true) await requireYes(io);
   io.changing?.();
   const tell = seldom(io.err);
   const linesOf = progressLines();

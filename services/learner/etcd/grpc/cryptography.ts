@@ -15,9 +15,3 @@ export const nodeCryptography: Cryptography = {
   matchesBcrypt: async (password, hash) => (await import('bcrypt')).compare(password, hash),
   isEqual: timingSafeEqual,
 };
-
-/** A number of 64 bits for a name, the same at all learners. */
-export function numberOf(name: string): bigint {
-  // Not 0, which stands for none.
-  return createHash('sha256').update(name).digest().readBigUInt64BE(0) | 1n;
-}

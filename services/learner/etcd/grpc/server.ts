@@ -22,7 +22,7 @@ import { listedStores, unlessDeleted } from '../store-list.ts';
 import type { StoreStatus } from '../maintenance.ts';
 import { OwnMember } from '../own-member.ts';
 import { pagesOf } from './pages.ts';
-import { numberOf } from './cryptography.ts';
+import { numberOf, storeIdOf } from '../../../../shared/host/store-ids.ts';
 import type { Semaphore } from '../semaphore.ts';
 import { ServedStore } from '../served-store.ts';
 import type { Renewing, ServedPorts, StoreSettings } from '../served-store.ts';
@@ -97,7 +97,7 @@ export class StoreServer {
     const usualId = (learner: number): bigint => numberOf(`${config.cluster} learner ${learner}`);
     this.#store = new ServedStore(
       storeNode,
-      { member: usualId(config.id), cluster: numberOf(`${config.cluster} ${storeNode.log}`) },
+      { member: usualId(config.id), cluster: storeIdOf(config.cluster, storeNode.log) },
       this.#settings(),
       ports,
     );

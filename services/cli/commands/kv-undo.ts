@@ -1,0 +1,183 @@
+/** `synodctl kv undo`: shows how keys differ from what they were, and brings them back by ordinary writes. */
+import type { Point } from '../../../shared/backup/route.ts';
+import { messageOf } from '../../../shared/base/errors.ts';
+import { withStore } from '../../../shared/client/store/client.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { spanOf } from '../../../shared/client/store/keys.ts';
+import type { Span } from '../../../shared/client/store/keys.ts';
+import { countText } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { leaseText } from '../../../shared/ops/values.ts';
+import { KVService, RangeRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { OK, parseNumber } from '../context.ts';
+import { EXIT, exitCodeOf, PartialError } from '../exit.ts';
+import { requireYes } from '../io.ts';
+import { changeBy } from '../one-change.ts';
+import type { StoreContext } from '../store/place.ts';
+import { jsonKey, readKey, showKey } from '../store/shown.ts';
+import { parseTime } from '../time.ts';
+import type { FromOptions } from '../undo/from-backup.ts';
+import { keysAt } from '../undo/from-history.ts';
+import { stepsOf } from '../undo/plan.ts';
+import type { Keys, Step } from '../undo/plan.ts';
+import { Spool } from '../undo/spool.ts';
+import { transactionOf, write } from '../undo/writes.ts';
+import type { Hindrance } from '../undo/writes.ts';
+
+interface UndoOptions extends FromOptions {
+  readonly to?: string;
+  readonly from?: string;
+  readonly prefix?: string;
+  readonly all?: boolean;
+  readonly withoutLease?: boolean;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+/** A backup, or the store's own history. */
+type Source =
+  | { readonly where: string; readonly point: Point }
+  | { readonly where: undefined; readonly point: { readonly revision: number } };
+
+type Counts = Record<Step['type'], number>;
+
+interface Plan extends Counts {
+  /** Of the store, when it was compared. */
+  readonly revision: number;
+}
+
+const HINDRANCES: Readonly<Record<Hindrance, string>> = {
+  changed: 'it changed after it was shown',
+  'lease-ended': 'its lease ended after it was shown',
+  'too-large': 'it is too large for a write with a condition: use synodctl kv put',
+};
+
+/** Exit code 1 also if some keys were written, and others left. */
+export async function undoKeys(options: UndoOptions, context: StoreContext): Promise<number> {
+  const { io, json, place } = context;
+  const span = spanIn(options);
+  const source = sourceIn(options);
+  const spool = await Spool.open();
+  return withStore(place, async (client) => {
+    const look = RangeRequest.create({ key: span.key, countOnly: true });
+    const header = async (): Promise<ResponseHeader> =>
+      (await client.call(KVService.range, look, { repeatable: true })).header ?? ResponseHeader.create();
+    const show = async (past: Keys): Promise<Plan> => {
+      // Only now: a backup may have taken minutes to replay.
+      const { revision } = await header();
+      const present = keysAt(client, span, revision, io.signal);
+      const steps = stepsOf(client, { past, present }, options.withoutLease === true);
+      return { ...(await showSteps(steps, spool, context)), revision: Number(revision) };
+    };
+    const showFrom = async (): Promise<Plan> => {
+      if (source.where === undefined) return show(keysAt(client, span, BigInt(source.point.revision), io.signal));
+      // It uses LMDB, which takes a while to load.
+      const { withKeysOfBackup } = await import('../undo/from-backup.ts');
+      return withKeysOfBackup({ ...source, span, storeId: (await header()).clusterId }, options, io, show);
+    };
+    const plan = await showFrom();
+    for (const line of json ? [JSON.stringify({ stage: 'planned', ...plan })] : summaryOf(plan)) io.out(line);
+    if (writesIn(plan) === 0 || options.dryRun === true) return OK;
+    if (options.yes !== true) await requireYes(io);
+    return writeAll(client, spool, plan, context);
+  }).finally(() => spool.close());
+}
+
+function sourceIn(options: UndoOptions): Source {
+  const { to, from: where } = options;
+  if (to === undefined) throw new UsageError('give --to REVISION, or --to TIME and a backup (--from)');
+  const point = /^\d+$/.test(to)
+    ? { revision: parseNumber(to, '--to', 1) }
+    : { time: parseTime(to, '--to', Date.now()) };
+  if (where !== undefined) return { where, point };
+  if (point.revision === undefined)
+    throw new UsageError(
+      "a store's history has no times: give a backup (--from DIR or s3://bucket/prefix), or a revision, as synodctl kv history KEY prints them",
+    );
+  if ((options.store ?? options.keyFile ?? options.scratch ?? options.otherStore) !== undefined)
+    throw new UsageError(
+      '--store, --other-store, --key-file and --scratch need --from; --endpoint names the store that is written',
+    );
+  return { where, point };
+}
+
+function spanIn({ prefix, all = false }: UndoOptions): Span {
+  if (all && prefix !== undefined) throw new UsageError('--prefix or --all, not both');
+  const key = readKey(prefix ?? '');
+  // An empty prefix may be a variable of the shell that is not set.
+  if (!all && key.length === 0) throw new UsageError('give a --prefix that is not empty, or --all for all keys');
+  return spanOf(key, true);
+}
+
+/** What is shown goes into the spool. */
+async function showSteps(batches: AsyncIterable<Step[]>, spool: Spool, { io, json }: StoreContext): Promise<Counts> {
+  const counts: Counts = { create: 0, change: 0, delete: 0, skip: 0 };
+  for await (const steps of batches) {
+    io.signal.throwIfAborted();
+    for (const step of steps) {
+      counts[step.type]++;
+      io.out(json ? JSON.stringify(jsonStep(step)) : stepLine(step));
+    }
+    await spool.add(transactionOf(steps));
+  }
+  return counts;
+}
+
+function writesIn(counts: Counts): number {
+  return counts.create + counts.change + counts.delete;
+}
+
+function stepLine({ type, key, past, present, hasLeaseEnded }: Step): string {
+  const lease = (past ?? present)?.lease ?? 0n;
+  const fate = !hasLeaseEnded ? '' : type === 'skip' ? ' has ended' : ' has ended: without a lease';
+  return `${type}\t${showKey(key)}${lease === 0n ? '' : `\t(lease ${leaseText(lease)}${fate})`}`;
+}
+
+function jsonStep({ type, key, past, present, hasLeaseEnded }: Step): object {
+  const lease = (past ?? present)?.lease ?? 0n;
+  return { type, ...jsonKey(key), lease: lease === 0n ? null : leaseText(lease), leaseEnded: hasLeaseEnded };
+}
+
+function summaryOf(counts: Counts): string[] {
+  const { create, change, delete: deleted, skip } = counts;
+  const skipped = `${countText(skip, 'key')} skipped, whose lease has ended; --without-lease brings such keys back for good`;
+  return [
+    ...(skip === 0 ? [] : [skipped]),
+    writesIn(counts) === 0 ? 'nothing to undo' : `${create} to create, ${change} to change, ${deleted} to delete`,
+  ];
+}
+
+async function writeAll(client: StoreClient, spool: Spool, plan: Plan, { io, json }: StoreContext): Promise<number> {
+  const { revision } = plan;
+  const tally = { written: 0, left: 0 };
+  await changeBy(io, client, async () => {
+    for await (const txn of spool)
+      for await (const result of write(client, txn)) {
+        if ('count' in result) {
+          tally.written += result.count;
+          continue;
+        }
+        const { key, hindrance: reason } = result;
+        tally.left++;
+        io.out(
+          json
+            ? JSON.stringify({ type: 'left', ...jsonKey(key), reason })
+            : `left\t${showKey(key)}\t(${HINDRANCES[reason]})`,
+        );
+      }
+  }).catch((error: unknown) => {
+    const code = exitCodeOf(error);
+    if (tally.written === 0 && code !== EXIT.unknown) throw error;
+    const why = io.signal.aborted ? 'interrupted' : messageOf(error);
+    const message = `${why}; at least ${tally.written} of ${countText(writesIn(plan), 'key')} are undone: run the same command again for the rest`;
+    throw new PartialError(message, EXIT.unknown, { ...tally, revision });
+  });
+  const { written, left } = tally;
+  const back = written === 0 ? '' : `; --to ${revision} takes that back`;
+  io.out(
+    json
+      ? JSON.stringify({ stage: 'done', ...tally, revision })
+      : `${countText(written, 'key')} undone${left === 0 ? '' : `, ${left} left`}${back}`,
+  );
+  return left === 0 ? OK : EXIT.refused;
+}

@@ -1,0 +1,59 @@
+/** The keys that a backup has for a time or a revision. */
+import type { Point } from '../../../shared/backup/route.ts';
+import { logOfStore, withStoreAt } from '../../../shared/backup/store-at.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { Span } from '../../../shared/client/store/keys.ts';
+import { storeIdOf } from '../../../shared/host/store-ids.ts';
+import { boundsOf } from '../../../shared/kv/reading.ts';
+import { storeNumber } from '../../../shared/kv/log.ts';
+import { isoTime } from '../../../shared/backup/catalog.ts';
+import { withCatalog, workOf } from '../commands/backup.ts';
+import type { BackupOptions } from '../commands/backup.ts';
+import type { Io } from '../io.ts';
+import type { Keys } from './plan.ts';
+
+export interface FromOptions extends Pick<BackupOptions, 'keyFile' | 'store' | 'scratch' | 'json'> {
+  readonly otherStore?: boolean;
+}
+
+interface Wanted {
+  readonly where: string;
+  readonly point: Point;
+  readonly span: Span;
+  /** Of the store that is to be written. */
+  readonly storeId: bigint;
+}
+
+/** Lends the keys to `use`. */
+export function withKeysOfBackup<T>(
+  { where, point, span, storeId }: Wanted,
+  options: FromOptions,
+  io: Io,
+  use: (keys: Keys) => Promise<T>,
+): Promise<T> {
+  return withCatalog(where, options, io, async (catalog) => {
+    const question = { ...(await workOf(options, io)), store: options.store, point };
+    const log = await logOfStore(catalog, question);
+    const number = String(storeNumber(log));
+    // With a forgotten --store or --endpoint, all keys would be replaced by those of another store.
+    if (storeIdOf(catalog.cluster, log) !== storeId && options.otherStore !== true)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `the store that would be written is not store ${options.store ?? 'default'} (number ${number}) of the backup's cluster ${catalog.cluster}: check --store and --endpoint, or give --other-store`,
+      );
+    return withStoreAt(catalog, question, (found) => {
+      const [time, { revision }] = [isoTime(found.time), found];
+      io.out(
+        options.json === true
+          ? JSON.stringify({ from: { time, revision } })
+          : `from the backup: revision ${revision}, as of ${time}`,
+      );
+      const { from, below } = boundsOf(span.key, span.rangeEnd);
+      return use(found.keys(from, below));
+    });
+  }).catch((error: unknown) => {
+    // The advice in these errors names the flag of `backup restore`.
+    if (!(error instanceof SynodError) || !error.message.includes('--at')) throw error;
+    throw new SynodError(error.code, error.message.replaceAll(/--at\b/g, '--to'), error.outcome, error);
+  });
+}

@@ -1,0 +1,58 @@
+/** The writes of an undo. Each has a condition: that its key is still as it was when it was shown. */
+import { hasReason } from '../../../shared/base/errors.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { isTooLarge } from '../../../shared/client/store/keys.ts';
+import * as rpc from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Step } from './plan.ts';
+
+/** Why a key was not written. */
+export type Hindrance = 'changed' | 'lease-ended' | 'too-large';
+
+export type Written = { readonly count: number } | { readonly key: Uint8Array; readonly hindrance: Hindrance };
+
+/** Each condition stands at the same index as its write. */
+export function transactionOf(steps: readonly Step[]): rpc.TxnRequest {
+  const writes = steps.filter(({ type }) => type !== 'skip');
+  return { compare: writes.map(conditionOf), success: writes.map(writeOf), failure: [] };
+}
+
+function conditionOf({ key, present }: Step): rpc.Compare {
+  return rpc.Compare.create({
+    key,
+    target: rpc.Compare_CompareTarget.MOD,
+    result: rpc.Compare_CompareResult.EQUAL,
+    targetUnion: { $case: 'modRevision', value: present?.modRevision ?? 0n },
+  });
+}
+
+function writeOf({ key, past, hasLeaseEnded }: Step): rpc.RequestOp {
+  if (past === undefined)
+    return { request: { $case: 'requestDeleteRange', value: rpc.DeleteRangeRequest.create({ key }) } };
+  const value = rpc.PutRequest.create({ key, value: past.value, lease: hasLeaseEnded ? 0n : past.lease });
+  return { request: { $case: 'requestPut', value } };
+}
+
+/** A transaction that one of its keys hinders is halved, until that key is alone. */
+export async function* write(client: StoreClient, txn: rpc.TxnRequest): AsyncGenerator<Written, void, undefined> {
+  const { compare, success } = txn;
+  const [first] = compare;
+  if (first === undefined) return;
+  const hindrance = await attempt(client, txn);
+  if (hindrance === undefined) yield { count: success.length };
+  else if (compare.length === 1) yield { key: first.key, hindrance };
+  else {
+    const half = compare.length >> 1;
+    yield* write(client, { ...txn, compare: compare.slice(0, half), success: success.slice(0, half) });
+    yield* write(client, { ...txn, compare: compare.slice(half), success: success.slice(half) });
+  }
+}
+
+async function attempt(client: StoreClient, txn: rpc.TxnRequest): Promise<Hindrance | undefined> {
+  try {
+    return (await client.call(rpc.KVService.txn, txn)).succeeded ? undefined : 'changed';
+  } catch (error) {
+    if (hasReason(error, 'no-such-lease')) return 'lease-ended';
+    if (isTooLarge(error)) return 'too-large';
+    throw error;
+  }
+}
