@@ -74,7 +74,7 @@ test('a hash that is damaged, or has an absurd cost, is refused and never comput
 test('a new password has at most 72 bytes, and a login looks at no more', async () => {
   const longest = 'é'.repeat(36);
   expect(await client.call(Auth.userAdd, ann(`${longest}x`))).toEqual({
-    code: 3,
+    code: 2,
     text: 'bcrypt: password length exceeds 72 bytes',
   });
   await client.call(Auth.userAdd, ann(longest));

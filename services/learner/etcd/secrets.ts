@@ -50,7 +50,7 @@ export class Secrets {
   async hashPassword(password: string, call: Call): Promise<string> {
     const bytes = Buffer.from(password);
     if (bytes.length > PASSWORD_BYTES_MAX)
-      throw new SynodError('INVALID_ARGUMENT', `bcrypt: password length exceeds ${PASSWORD_BYTES_MAX} bytes`);
+      throw new SynodError('UNKNOWN', `bcrypt: password length exceeds ${PASSWORD_BYTES_MAX} bytes`);
     return this.#inTurn(call, () => this.cryptography.bcrypt(bytes, BCRYPT_COST));
   }
 
