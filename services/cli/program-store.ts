@@ -1,4 +1,5 @@
 /** The commands of a store, as `synodctl --help` shows them. They speak the API of etcd, and work with an etcd as well. */
+import { Option } from 'commander';
 import type { Command } from 'commander';
 import { alarms, compactStore, deleteKeys, getKeys, putKey, transact, watchKeys } from './commands/kv.ts';
 import type { AlarmOptions, CompactOptions, KeysOptions, PutOptions, TxnOptions } from './commands/kv.ts';
@@ -7,7 +8,7 @@ import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './
 import type { HoldOptions } from './commands/kv-hold.ts';
 import { undoKeys } from './commands/kv-undo.ts';
 import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
-import type { ImportOptions, ReplaceOptions } from './commands/migrate.ts';
+import type { ImportOptions, ReplaceOptions, SaveOptions } from './commands/migrate.ts';
 import type { Io } from './io.ts';
 import { storeContextOf } from './store/place.ts';
 import type { StoreContext, StoreOptions } from './store/place.ts';
@@ -22,6 +23,7 @@ type Options = StoreOptions &
   CompactOptions &
   AlarmOptions &
   HoldOptions &
+  SaveOptions &
   ReplaceOptions &
   ImportOptions;
 type Action = (args: string[], options: Options, context: StoreContext) => Promise<number>;
@@ -52,13 +54,23 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
   storeOptions(
     add(snapshot, 'save <file>', 'Save the keys, leases, users and roles of a store, all of one revision.', [
       'synodctl snapshot save store.snapshot',
+      'synodctl snapshot save etcd.snapshot --format etcd',
     ]),
-  ).action(store(([file = ''], _options, context) => saveStore(file, context)));
+  )
+    .addOption(new Option('--format <name>', 'etcd: for etcdutl snapshot restore').choices(['synod', 'etcd']))
+    .option(
+      '--root-password-file <file>',
+      "with --format etcd, root's password in the file; - is standard input (default: keep it, or else ask)",
+    )
+    .action(store(([file = ''], options, context) => saveStore(file, options, context)));
   replaceOption(
     storeOptions(
-      add(snapshot, 'restore <file>', 'Write a snapshot into an empty store; with --replace, into any.', [
-        'synodctl snapshot restore store.snapshot',
-      ]),
+      add(
+        snapshot,
+        'restore <file>',
+        'Write a snapshot of Synod or etcd into an empty store; with --replace, into any.',
+        ['synodctl snapshot restore store.snapshot'],
+      ),
     ),
   ).action(store(([file = ''], options, context) => restoreStore(file, options, context)));
   add(

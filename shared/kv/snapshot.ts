@@ -95,7 +95,7 @@ export class SnapshotReader {
         'INVALID_ARGUMENT',
         start.startsWith(NAME)
           ? `this is a snapshot of a later version of Synod; this one reads version ${String(SNAPSHOT_VERSION)}`
-          : 'this is not a snapshot of Synod. For one of etcd, start an etcd from it, and copy that: synodctl import',
+          : 'this is not a snapshot of Synod or etcd',
       );
     this.#rest = this.#rest.subarray(SNAPSHOT_START.length);
     this.#hasBegun = true;

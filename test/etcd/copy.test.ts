@@ -149,7 +149,7 @@ test('a role whose permissions are longer than one request together is copied', 
   expect(await typesOf('longer')).toHaveLength(3);
 });
 
-test('whoever saves a snapshot of an etcd hears that synodctl does not restore it', async () => {
+test('whoever saves a snapshot of an unknown format hears that synodctl does not restore it', async () => {
   const etcd = new Server();
   const snapshot = (call: ServerWritableStream<unknown, SnapshotResponse>): void => {
     call.write(SnapshotResponse.fromPartial({ blob: sealed(new Uint8Array(100)) }));
@@ -161,7 +161,7 @@ test('whoever saves a snapshot of an etcd hears that synodctl does not restore i
   });
   const saved = await synodctl(`127.0.0.1:${port}`, ['snapshot', 'save', join(folder, 'snapshot')]);
   etcd.forceShutdown();
-  expect(saved).toMatchObject({ code: 0, err: [expect.stringContaining('etcdutl snapshot restore')] });
+  expect(saved).toMatchObject({ code: 0, err: [expect.stringContaining('cannot restore')] });
 });
 
 test('a source that may need TLS is reported with the option for the source', async () => {

@@ -14,7 +14,7 @@ import { tooLarge } from '../store/fitting.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
-import { isRestorable, placeOf, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
+import { isRestorable, placeOf, saveEtcdSnapshot, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { originOf, positionOf, recordsOf } from '../store/source.ts';
 import { mirror } from '../mirror/mirror.ts';
 import type { Mirrored } from '../mirror/mirror.ts';
@@ -25,6 +25,10 @@ import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 export interface ReplaceOptions {
   readonly replace?: boolean;
   readonly rootPasswordFile?: string;
+}
+
+export interface SaveOptions extends Pick<ReplaceOptions, 'rootPasswordFile'> {
+  readonly format?: string;
 }
 
 export interface ImportOptions extends StoreOptions, ReplaceOptions, SwitchOptions {
@@ -42,7 +46,10 @@ const SOURCE_MS = 60_000;
 const TRIES_MAX = 10;
 const LINES_MAX = 20;
 
-export async function saveStore(path: string, { io, json, place }: StoreContext): Promise<number> {
+export async function saveStore(path: string, options: SaveOptions, context: StoreContext): Promise<number> {
+  if (options.format === 'etcd') return saveForEtcd(path, options, context);
+  if (options.rootPasswordFile !== undefined) throw new UsageError('--root-password-file needs --format etcd');
+  const { io, json, place } = context;
   // The save renames a new file over the old one, and a name such as /dev/stdout then still leads to the old one.
   const saved = await placeOf(path);
   const bytes = await aloud(
@@ -50,10 +57,23 @@ export async function saveStore(path: string, { io, json, place }: StoreContext)
     withStore(place, (client) => saveSnapshot(client, path, io.signal)),
   );
   io.out(json ? JSON.stringify({ file: path, bytes }) : `${path} holds a snapshot of the store: ${bytesText(bytes)}`);
-  if (!(await isRestorable(saved)))
-    io.err(
-      `${path} has a format that this synodctl cannot restore. If the store is an etcd, use etcdutl snapshot restore; to copy it to Synod, use synodctl import`,
-    );
+  if (!(await isRestorable(saved))) io.err(`${path} has a format that this synodctl cannot restore`);
+  return OK;
+}
+
+async function saveForEtcd(path: string, options: SaveOptions, { io, json, place }: StoreContext): Promise<number> {
+  const passwords = await copyOptionsOf(options, io, [place.user]);
+  const { bytes, facts } = await aloud(
+    io,
+    withStore(place, (client) => saveEtcdSnapshot(client, path, passwords, io.signal)),
+  );
+  const lines = [`${path} holds a snapshot for etcdutl snapshot restore: ${bytesText(bytes)}`];
+  if (facts !== undefined) {
+    lines.push(`etcd goes on at revision ${facts.revision}; login is ${facts.isOpen ? 'off' : 'on'}`);
+    if (facts.users.length > 0) lines.push('not copied:', `- ${passwordsText(facts.users)}`);
+  }
+  for (const line of json ? [JSON.stringify({ file: path, bytes, ...facts })] : lines.map((each) => showLine(each)))
+    io.out(line);
   return OK;
 }
 
@@ -153,9 +173,7 @@ function linesOf(copied: Copied | Mirrored): string[] {
   const left = [
     ...(keepsRevisions ? [] : ['revisions: etcd gives the keys new ones, so restart the programs that remember them']),
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease had ended`]),
-    ...(users.length === 0
-      ? []
-      : [`passwords of ${listed(users)}: set them with etcdctl user passwd NAME --user root`]),
+    ...(users.length === 0 ? [] : [passwordsText(users)]),
     ...refused.slice(0, LINES_MAX),
     ...(refused.length > LINES_MAX ? [`and ${refused.length - LINES_MAX} more (--json lists all)`] : []),
   ];
@@ -168,6 +186,10 @@ function linesOf(copied: Copied | Mirrored): string[] {
       : []),
     ...(left.length === 0 ? [] : ['not copied:', ...left.map((line) => `- ${line}`)]),
   ];
+}
+
+function passwordsText(users: readonly string[]): string {
+  return `passwords of ${listed(users)}: set them with etcdctl user passwd NAME --user root`;
 }
 
 function listed(names: readonly string[]): string {

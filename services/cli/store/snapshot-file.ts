@@ -5,6 +5,7 @@ import { open, readlink, realpath, stat } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { messagesOf } from '../../../shared/client/errors.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
@@ -21,28 +22,48 @@ import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { replaceFileWith } from '../../../shared/process/files.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
+import { PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { isBbolt } from './etcd-file/bbolt.ts';
+import type { Source } from './etcd-file/bbolt-reader.ts';
+import { withEtcdRecords } from './etcd-file/read.ts';
+import { withEtcdFile } from './etcd-file/write.ts';
+import type { EtcdFacts, EtcdFileOptions } from './etcd-file/write.ts';
+import { readAt } from './read-at.ts';
 
 const PIECE_BYTES = 1024 * 1024;
+/** Enough to tell the format. */
+const START_BYTES = 32;
+
+type Pieces = AsyncGenerator<Buffer, undefined, undefined>;
 
 /** Has the store write a snapshot, and puts it in the place of the file once it is whole. Returns its bytes. */
 export function saveSnapshot(client: Pick<StoreClient, 'using'>, path: string, signal: AbortSignal): Promise<number> {
-  return saveWhole(path, (file) =>
-    client.using(async (connection) => {
-      // Another learner may have sent a part of a snapshot.
-      await file.truncate();
-      const stream = connection.serverStream(MaintenanceService.snapshot, {});
-      // Errors reach the loop that reads the stream. Without a loop, as after a failed write, they would end the process.
-      stream.on('error', () => undefined);
-      const cancel = (): void => {
-        stream.cancel();
-      };
-      if (signal.aborted) cancel();
-      signal.addEventListener('abort', cancel);
-      return writeAll(file, messagesOf<SnapshotResponse>(stream, connection));
-    }),
-  );
+  return saveFrom(client, path, signal, writeAll);
+}
+
+/** The same in the format of etcd. An etcd sends that by itself, and then there are no facts. */
+export async function saveEtcdSnapshot(
+  client: Pick<StoreClient, 'using'>,
+  path: string,
+  passwords: Pick<EtcdFileOptions, 'rootPassword' | 'askPassword'>,
+  signal: AbortSignal,
+): Promise<{ readonly bytes: number; readonly facts?: EtcdFacts }> {
+  const folder = dirname(await placeOf(path));
+  return saveFrom(client, path, signal, async (file, rest) => {
+    const { value: first = Buffer.alloc(0) } = await rest.next();
+    async function* pieces(): Pieces {
+      yield first;
+      yield* rest;
+    }
+    if (isBbolt(first)) return { bytes: await writeAll(file, pieces()) };
+    const options = { ...passwords, folder, unixMs: Date.now() };
+    return withEtcdFile(flat(decoded(pieces())), options, async (database, facts) => ({
+      bytes: await writeSummed(file, database, signal),
+      facts,
+    }));
+  });
 }
 
 /** The same for records that are at hand. */
@@ -51,35 +72,63 @@ export function saveRecords(
   path: string,
   { signal, making }: Pick<Io, 'signal' | 'making'>,
 ): Promise<number> {
-  const write = async (file: FileHandle): Promise<number> => {
-    const sum = createHash('sha256');
-    let size = 0;
-    const add = (bytes: Uint8Array): Promise<void> => {
-      signal.throwIfAborted();
-      sum.update(bytes);
-      size += bytes.length;
-      return file.appendFile(bytes);
-    };
-    let to = new ByteWriter().raw(SNAPSHOT_START);
-    for (const record of records) {
-      writeRecord(to, record);
-      if (to.length < PIECE_BYTES) continue;
-      await add(to.done());
-      to = new ByteWriter();
-    }
-    await add(to.done());
-    await add(paddingAfter(size));
-    await file.appendFile(sum.digest());
-    return size + CHECKSUM_BYTES;
-  };
-  return saveWhole(path, write, making);
+  return saveWhole(path, (file) => writeSummed(file, encoded(records), signal), making);
 }
 
-async function saveWhole(
+function saveFrom<T>(
+  client: Pick<StoreClient, 'using'>,
   path: string,
-  write: (file: FileHandle) => Promise<number>,
-  making?: Io['making'],
-): Promise<number> {
+  signal: AbortSignal,
+  write: (file: FileHandle, pieces: Pieces) => Promise<T>,
+): Promise<T> {
+  return saveWhole(path, (file) =>
+    client.using(async (connection) => {
+      // Another learner may have sent a part of a snapshot.
+      await file.truncate();
+      const stream = connection.serverStream(MaintenanceService.snapshot, {});
+      // Errors reach the loop that reads the stream. Without one, as after a failed write, they would end the process.
+      stream.on('error', () => undefined);
+      const cancel = (): void => {
+        stream.cancel();
+      };
+      if (signal.aborted) cancel();
+      signal.addEventListener('abort', cancel);
+      return write(file, arriving(messagesOf<SnapshotResponse>(stream, connection))).finally(cancel);
+    }),
+  );
+}
+
+function* encoded(records: Iterable<Recorded>): Generator<Uint8Array, void, undefined> {
+  let size = SNAPSHOT_START.length;
+  yield SNAPSHOT_START;
+  for (const record of records) {
+    const to = new ByteWriter();
+    writeRecord(to, record);
+    size += to.length;
+    yield to.done();
+  }
+  yield paddingAfter(size);
+}
+
+/** Writes the content and its checksum. Returns their bytes. */
+async function writeSummed(file: FileHandle, content: Iterable<Uint8Array>, signal: AbortSignal): Promise<number> {
+  const sum = createHash('sha256');
+  let size = 0;
+  let to = new ByteWriter();
+  const flush = async (): Promise<void> => {
+    signal.throwIfAborted();
+    sum.update(to.done());
+    size += to.length;
+    await file.appendFile(to.done());
+    to = new ByteWriter(2 * PIECE_BYTES);
+  };
+  for (const bytes of content) if (to.raw(bytes).length >= PIECE_BYTES) await flush();
+  await flush();
+  await file.appendFile(sum.digest());
+  return size + CHECKSUM_BYTES;
+}
+
+async function saveWhole<T>(path: string, write: (file: FileHandle) => Promise<T>, making?: Io['making']): Promise<T> {
   const place = await placeOf(path);
   // Two may save to one file at the same time: the last one that is whole stays.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
@@ -87,7 +136,7 @@ async function saveWhole(
   try {
     return await replaceFileWith(place, write, part);
   } catch (error) {
-    if (error instanceof SynodError) throw error;
+    if (error instanceof SynodError || error instanceof UsageError || error instanceof PartialError) throw error;
     const isOfDraft = ['open', 'lstat'].includes((error as NodeJS.ErrnoException).syscall ?? '');
     if (isOfDraft) throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
     throw new SynodError('FAILED_PRECONDITION', `the snapshot cannot be written to ${place}: ${messageOf(error)}`);
@@ -109,66 +158,102 @@ export async function placeOf(path: string): Promise<string> {
   return realpath(path);
 }
 
-async function writeAll(file: FileHandle, messages: AsyncIterable<SnapshotResponse>): Promise<number> {
+async function writeAll(file: FileHandle, pieces: Pieces): Promise<number> {
+  let size = 0;
+  for await (const piece of pieces) {
+    // Unlike `write`, it goes on where a disk that is full for a moment has taken only a part.
+    await file.appendFile(piece);
+    size += piece.length;
+  }
+  return size;
+}
+
+/** The bytes of a snapshot, with its checksum. They end with an error unless they are whole. */
+async function* arriving(messages: AsyncIterable<SnapshotResponse>): Pieces {
   const sum = createHash('sha256');
   let size = 0;
   /** The last bytes so far, which may be the checksum. */
   let last: Buffer = Buffer.alloc(0);
   for await (const { blob } of messages) {
-    // Unlike `write`, it goes on where a disk that is full for a moment has taken only a part.
-    await file.appendFile(blob);
     size += blob.length;
     const all = Buffer.concat([last, blob]);
     const end = Math.max(0, all.length - CHECKSUM_BYTES);
     sum.update(all.subarray(0, end));
+    yield all.subarray(last.length);
     last = Buffer.from(all.subarray(end));
   }
   if (!isWhole(size) || !sum.digest().equals(last))
     throw new SynodError('DATA_LOSS', 'the snapshot did not arrive whole, and was not saved: try again');
-  return size;
 }
 
 /** Whether the file begins as the snapshots do that this version restores. */
 export async function isRestorable(path: string): Promise<boolean> {
-  const start = await buffer(createReadStream(path, { end: SNAPSHOT_START.length - 1 }));
-  return start.equals(SNAPSHOT_START);
+  const start = await buffer(createReadStream(path, { end: START_BYTES - 1 }));
+  return isBbolt(start) || start.subarray(0, SNAPSHOT_START.length).equals(SNAPSHOT_START);
 }
 
 /**
- * Checks a snapshot, and then hands its records to `use`. Throws INVALID_ARGUMENT unless the file is a whole snapshot of Synod. The file is opened
- * once, because another one may take its name meanwhile. If it is changed in place after the check, the records end with an error, after some may have been used.
+ * Checks a snapshot, and then hands its records to `use`. Throws INVALID_ARGUMENT unless the file is a whole snapshot
+ * of Synod or etcd. The file is opened once, because another one may take its name meanwhile. If it is changed in place
+ * after the check, the records end with an error, after some may have been used.
  */
 export async function withSnapshot<T>(path: string, use: (records: AsyncIterable<Recorded>) => Promise<T>): Promise<T> {
   const file = await openToRead(path);
   try {
-    const { size } = await file.stat();
-    const checksum = await readAt(file, Math.max(0, size - CHECKSUM_BYTES), CHECKSUM_BYTES);
-    const read = (): AsyncIterable<Recorded[]> => recordsByPiece(file, { path, size, checksum });
-    for await (const _records of read());
-    return await use(flat(read()));
+    const size = Math.max(0, (await file.stat()).size - CHECKSUM_BYTES);
+    const read = (at: number, length: number): Buffer => readAt(file.fd, at, length);
+    const source = { name: `the snapshot ${path}`, size, read };
+    const checksum = read(size, CHECKSUM_BYTES);
+    const content = (): Pieces => contentOf(source, checksum);
+    if (isBbolt(read(0, START_BYTES))) return await withEtcdSnapshot(source, content, use);
+    // What the file is comes before whether it is whole.
+    for await (const _records of decoded(content()));
+    return await use(flat(decoded(content())));
   } finally {
     await file.close();
   }
 }
 
-async function* recordsByPiece(
-  file: FileHandle,
-  { path, size, checksum }: { readonly path: string; readonly size: number; readonly checksum: Buffer },
-): AsyncGenerator<Recorded[], void, undefined> {
-  const sum = createHash('sha256');
-  const reader = new SnapshotReader();
-  const end = Math.max(0, size - CHECKSUM_BYTES);
-  // What the file is comes before whether it is whole.
-  for (let at = 0; at < end; at += PIECE_BYTES) {
-    const piece = await readAt(file, at, Math.min(PIECE_BYTES, end - at));
-    sum.update(piece);
-    yield [...reader.read(piece)];
-  }
-  if (!isWhole(size) || !sum.digest().equals(checksum))
+async function withEtcdSnapshot<T>(
+  source: Source,
+  content: () => Pieces,
+  use: (records: AsyncIterable<Recorded>) => Promise<T>,
+): Promise<T> {
+  if (!isWhole(source.size + CHECKSUM_BYTES))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `the snapshot ${path} was cut off or changed: its checksum is not that of its content. Use another copy of it`,
+      `${source.name} does not end with a checksum: it was cut off, or copied from the data directory of etcd. Use a file of etcdctl snapshot save`,
     );
+  async function* checkedAgain(records: Iterable<Recorded>): AsyncGenerator<Recorded, void, undefined> {
+    for (const record of records) yield record;
+    for await (const _piece of content());
+  }
+  for await (const _piece of content());
+  return withEtcdRecords(source, (records) => use(checkedAgain(records)));
+}
+
+/** The bytes of a file before its checksum. They end with an error unless they are whole. */
+async function* contentOf(source: Source, checksum: Buffer): Pieces {
+  const { name, size } = source;
+  const sum = createHash('sha256');
+  for (let at = 0; at < size; at += PIECE_BYTES) {
+    // Reads block, and Ctrl-C needs a turn.
+    await nextTurn();
+    const piece = source.read(at, Math.min(PIECE_BYTES, size - at));
+    sum.update(piece);
+    yield piece;
+  }
+  if (!isWhole(size + CHECKSUM_BYTES) || !sum.digest().equals(checksum))
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `${name} was cut off or changed: its checksum is not that of its content. Use another copy of it`,
+    );
+}
+
+/** The records of a snapshot of Synod, piece by piece. */
+async function* decoded(pieces: Pieces): AsyncGenerator<Recorded[], void, undefined> {
+  const reader = new SnapshotReader();
+  for await (const piece of pieces) yield [...reader.read(piece)];
   reader.end();
 }
 
@@ -186,16 +271,4 @@ async function openToRead(path: string): Promise<FileHandle> {
       `${path} is a folder, a device or a pipe: a snapshot is checked before it is restored, so it must be a file`,
     );
   return open(path).catch(unreadable);
-}
-
-/** Fewer bytes only if the file ends before. */
-async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
-  const bytes = Buffer.allocUnsafe(length);
-  let filled = 0;
-  while (filled < length) {
-    const { bytesRead } = await file.read(bytes, filled, length - filled, position + filled);
-    if (bytesRead === 0) break;
-    filled += bytesRead;
-  }
-  return bytes.subarray(0, filled);
 }

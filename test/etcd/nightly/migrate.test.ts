@@ -164,7 +164,7 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
     for (const name of ['ann', 'bob']) expectSame('user', 'get', name);
   });
 
-  test('a snapshot by etcdctl is restored by synodctl, which takes none of etcd', async () => {
+  test('a snapshot by etcdctl is restored by synodctl', async () => {
     const file = join(folder, 'snapshot');
     etcdctl(synod, 'snapshot', 'save', file, ROOT);
     const before = keysOf(synod, ROOT);
@@ -172,11 +172,6 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
     expect(keysOf(synod, ROOT)).not.toBe(before);
     expect(await copied('snapshot', 'restore', file, '--replace', ROOT)).toMatchObject({ refused: [] });
     expect(keysOf(synod, ROOT)).toBe(before);
-    etcdctl(etcd.address, 'snapshot', 'save', file, ROOT);
-    expect(await synodctl(synod, ['snapshot', 'restore', file])).toMatchObject({
-      code: 1,
-      err: [expect.stringContaining('not a snapshot of Synod')],
-    });
   });
 });
 

@@ -1,0 +1,159 @@
+/** The records of a state as a snapshot of etcd. */
+import { decodeText } from '../../../../shared/base/text.ts';
+import { firstRevisionAfter } from '../../../../shared/kv/first-revision.ts';
+import { BCRYPT_COST, bcryptCostOf } from '../../../../shared/kv/passwords.ts';
+import { ROOT } from '../../../../shared/kv/rights.ts';
+import type { Recorded } from '../../../../shared/kv/snapshot.ts';
+import { byBytes } from '../../../../shared/kv/users.ts';
+import { Role, User } from '../../../../shared/wire/gen-store/etcd/auth.ts';
+import { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { SnapshotLease } from '../../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import type { SnapshotOrigin } from '../../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import type { CopyOptions } from '../copy.ts';
+import { bboltFile } from './bbolt-writer.ts';
+import type { Buckets } from './bbolt-writer.ts';
+import { AUTH, BUCKET, COMPACTIONS, numberBytes, OTHER_BUCKETS, revisionBytes } from './schema.ts';
+import { Sorter } from './sorter.ts';
+import type { Pair } from './sorter.ts';
+
+export interface EtcdFileOptions extends Pick<CopyOptions, 'rootPassword' | 'askPassword'> {
+  /** For scratch files, which need as much space as the state. */
+  readonly folder: string;
+  readonly unixMs: number;
+}
+
+export interface EtcdFacts {
+  /** At which etcd goes on. */
+  readonly revision: number;
+  /** Whether etcd serves callers who do not log in. */
+  readonly isOpen: boolean;
+  /** They need new passwords. */
+  readonly users: readonly string[];
+}
+
+/** Takes all records, and then hands the database to `use`, in pieces and without its checksum. */
+export async function withEtcdFile<T>(
+  records: AsyncIterable<Recorded>,
+  options: EtcdFileOptions,
+  use: (pieces: Iterable<Uint8Array>, facts: EtcdFacts) => Promise<T>,
+): Promise<T> {
+  const state = new State(options);
+  try {
+    for await (const record of records) {
+      // All users are known by now, and nobody should be asked only after the long part.
+      if (record.$case === 'key' && !state.hasKeys) await state.settleRoot();
+      state.add(record);
+    }
+    if (!state.hasKeys) await state.settleRoot();
+    return await use(bboltFile(state.buckets()), state.facts());
+  } finally {
+    state.close();
+  }
+}
+
+class State {
+  readonly #options: EtcdFileOptions;
+  readonly #sorters: Readonly<Record<'keys' | 'leases' | 'roles' | 'users', Sorter>>;
+  readonly #withoutPassword: string[] = [];
+  #origin: SnapshotOrigin = { revision: 0n, auth: false };
+  #root: User | undefined;
+  #keys = 0;
+
+  constructor(options: EtcdFileOptions) {
+    const sorter = (): Sorter => new Sorter(options.folder);
+    this.#options = options;
+    this.#sorters = { keys: sorter(), leases: sorter(), roles: sorter(), users: sorter() };
+  }
+
+  get hasKeys(): boolean {
+    return this.#keys > 0;
+  }
+
+  add({ $case, value }: Recorded): void {
+    const { keys, leases, roles } = this.#sorters;
+    switch ($case) {
+      case 'origin':
+        this.#origin = value;
+        return;
+      case 'lease':
+        // It begins its time anew, as after an install.
+        return leases.add(latin1(numberBytes(value.id)), SnapshotLease.encode({ ...value, ttl: 0n }).finish());
+      case 'role':
+        return roles.add(latin1(value.name), Role.encode(value).finish());
+      case 'user':
+        if (decodeText(value.name) === ROOT) this.#root = value;
+        else this.#addUser(value);
+        return;
+      case 'key':
+        // Keys may share a revision. Nobody can watch it any more, so their order in it does not matter.
+        return keys.add(latin1(revisionBytes(value.modRevision, this.#keys++)), KeyValue.encode(value).finish());
+    }
+  }
+
+  /** With login on, an etcd whose root cannot log in could never be managed. */
+  async settleRoot(): Promise<void> {
+    const root = this.#root;
+    const isLockedOut = this.#origin.auth && (root === undefined || needsPassword(root));
+    const password = this.#options.rootPassword ?? (isLockedOut ? await this.#options.askPassword() : undefined);
+    if (password !== undefined) {
+      const { genSaltSync, hash } = await import('bcrypt');
+      const hashed = Buffer.from(await hash(password, genSaltSync(BCRYPT_COST, 'a')));
+      const roles = [...new Set([...(root?.roles ?? []), ROOT])];
+      this.#addUser(User.fromPartial({ name: Buffer.from(ROOT), password: hashed, roles }));
+    } else if (root !== undefined) this.#addUser(root);
+  }
+
+  facts(): EtcdFacts {
+    const revision = firstRevisionAfter(Number(this.#origin.revision), this.#options.unixMs);
+    return { revision, isOpen: !this.#origin.auth, users: this.#withoutPassword };
+  }
+
+  /** As after an install, all below the first revision counts as compacted, so every old watcher lists again. */
+  buckets(): Buckets {
+    const { keys, leases, roles, users } = this.#sorters;
+    const revision = BigInt(this.facts().revision);
+    const auth = [
+      { key: AUTH.isOn, value: Uint8Array.of(Number(this.#origin.auth)) },
+      // Above that of any earlier etcd, whose signed tokens may still be around.
+      { key: AUTH.revision, value: numberBytes(revision) },
+    ];
+    // With no version of the storage in it, every etcd from 3.4 on takes the file.
+    const meta = COMPACTIONS.map((key) => ({ key, value: revisionBytes(revision, 0) }));
+    return new Map<string, Iterable<Pair>>([
+      [BUCKET.keys, keys],
+      [BUCKET.leases, leases],
+      [BUCKET.roles, roles],
+      [BUCKET.users, users],
+      [BUCKET.auth, auth],
+      [BUCKET.meta, meta],
+      ...OTHER_BUCKETS.map((name): [string, Pair[]] => [name, []]),
+    ]);
+  }
+
+  close(): void {
+    for (const sorter of Object.values(this.#sorters)) sorter.close();
+  }
+
+  #addUser(user: User): void {
+    const isLost = needsPassword(user);
+    if (isLost) this.#withoutPassword.push(decodeText(user.name));
+    const bytes = User.encode({
+      name: user.name,
+      // No password matches an empty hash.
+      password: isLost ? new Uint8Array(0) : user.password,
+      // etcd looks for a role by bisection.
+      roles: user.roles.toSorted(byBytes),
+      options: { noPassword: user.options?.noPassword === true },
+    });
+    this.#sorters.users.add(latin1(user.name), bytes.finish());
+  }
+}
+
+/** etcd checks no hash but bcrypt's. */
+function needsPassword({ password, options }: User): boolean {
+  return options?.noPassword !== true && bcryptCostOf(decodeText(password)) === undefined;
+}
+
+function latin1(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('latin1');
+}
