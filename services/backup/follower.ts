@@ -123,10 +123,10 @@ export class Follower {
       const { open, connected, among } = await this.#connect();
       if (this.#cluster === '') await this.#takeTarget(await connected.cluster());
       // Once all learners have been tried, a log that is in trouble everywhere must not hold up the others.
-      const isSnapshotDue = this.#isSnapshotDue();
-      await this.#follow(connected, this.#tried < among && among > 1, isSnapshotDue);
+      const { number } = this.#position;
+      await this.#follow(connected, this.#tried < among && among > 1);
       // It has the number of the segment that was just written.
-      if (isSnapshotDue) this.#beginSnapshot(open());
+      if (this.#position.number > number && this.#isSnapshotDue()) this.#beginSnapshot(open());
       this.#tried = 0;
       return true;
     } catch (error) {
@@ -170,14 +170,19 @@ export class Follower {
   async #requireOwnTarget(): Promise<void> {
     const { target } = this.#ports;
     const { writer } = await readLabel(target).catch((error: unknown) => {
-      throw isLost(error) ? new Refusal('FAILED_PRECONDITION', `the backup is no longer there: ${error.message}`) : error;
+      throw isLost(error)
+        ? new Refusal('FAILED_PRECONDITION', `the backup is no longer there: ${error.message}`)
+        : error;
     });
     if (writer !== this.#writer)
-      throw new Refusal('FAILED_PRECONDITION', `another follower has taken over ${target.where} (${LABEL}): run only one`);
+      throw new Refusal(
+        'FAILED_PRECONDITION',
+        `another follower has taken over ${target.where} (${LABEL}): run only one`,
+      );
   }
 
   /** `isChoosy`: rejects if another learner may have more. */
-  async #follow(learner: Learner, isChoosy: boolean, mustWrite: boolean): Promise<void> {
+  async #follow(learner: Learner, isChoosy: boolean): Promise<void> {
     const { clock, unixMs, log } = this.#ports;
     const position = this.#position;
     // Only a listing that is later than the snapshot knows of the logs that ended while it was taken.
@@ -192,7 +197,8 @@ export class Follower {
     const applied = new Map(logs.map((each) => [each.log, each.applied]));
     const behind = ends && (await this.#behind(learner, applied, ends));
     // The rows of a plain log hold all that its limits keep. Those of a state machine would hide the points before them.
-    const dropped = ends && logs.find((each) => each.first > endOf(each.log) && each.log.startsWith(MACHINE_LOG_PREFIX));
+    const dropped =
+      ends && logs.find((each) => each.first > endOf(each.log) && each.log.startsWith(MACHINE_LOG_PREFIX));
     const doubt = listing.doubt ?? behind ?? (dropped && `it has dropped entries of log "${dropped.log}"`);
     if (doubt !== undefined && isChoosy) throw new SynodError('UNAVAILABLE', `another learner may have more: ${doubt}`);
     if (ends === undefined || dropped !== undefined) {
@@ -206,12 +212,17 @@ export class Follower {
     const isCovered = ([name, end]: [string, number]): boolean =>
       !ends.has(name) || Math.max(endOf(name), applied.get(name) ?? 0) >= end;
     const completes = taken !== undefined && [...taken.ends].every(isCovered) ? taken : undefined;
-    const isIdle = news.length === 0 && completes === undefined && !mustWrite;
-    if (!isIdle || clock.now() - this.#writtenAt >= IDLE_MS) await this.#writeSegment(learner, { time, news, ends, completes });
+    const isIdle = news.length === 0 && completes === undefined && !this.#isSnapshotDue();
+    if (!isIdle || clock.now() - this.#writtenAt >= IDLE_MS)
+      await this.#writeSegment(learner, { time, news, ends, completes });
   }
 
   /** Forgets the logs that were ended. Returns in which other one the learner is behind the backup, if in any. */
-  async #behind(learner: Learner, applied: ReadonlyMap<string, number>, ends: Map<string, number>): Promise<string | undefined> {
+  async #behind(
+    learner: Learner,
+    applied: ReadonlyMap<string, number>,
+    ends: Map<string, number>,
+  ): Promise<string | undefined> {
     let behind: string | undefined;
     for (const [log, end] of ends)
       if (!applied.has(log) && (await learner.isEnded(this.#cluster, log))) ends.delete(log);

@@ -34,9 +34,12 @@ export class GrpcLearner implements Learner {
     const cluster = header?.cluster ?? '';
     // No log has this name. Whoever may take copies hears that, and all others are refused.
     const copy = this.copy(cluster, { log: `${RESERVED_LOG_PREFIX}backup`, from: 0, layout: 0, whole: false });
-    await copy.parts.next().catch(unlessNotFound).finally(() => {
-      copy.close();
-    });
+    await copy.parts
+      .next()
+      .catch(unlessNotFound)
+      .finally(() => {
+        copy.close();
+      });
     return cluster;
   }
 
@@ -44,7 +47,10 @@ export class GrpcLearner implements Learner {
     const header = clientHeader(cluster);
     const { process, stopped, lacking, stalled } = await this.#connection.unary(service.status, { header }, CALL);
     if (process?.failedChecks.some((check) => CURRENT.includes(check)) === true)
-      throw new SynodError('UNAVAILABLE', `the learner at ${this.address} is not ready: ${process.notReady.join('; ')}`);
+      throw new SynodError(
+        'UNAVAILABLE',
+        `the learner at ${this.address} is not ready: ${process.notReady.join('; ')}`,
+      );
     const logs: LearnerLog[] = [];
     for (let more = true; more;) {
       const request = { header, log: '', after: logs.at(-1)?.log ?? '', limit: 0, all: true };

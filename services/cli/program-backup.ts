@@ -16,7 +16,10 @@ export function backupCommands(
   done: (code: number) => void,
   clusterOptions: (command: Command) => Command,
 ): void {
-  const backup = program.command('backup').description('Look at what synod backup keeps, and restore it.').exitOverride();
+  const backup = program
+    .command('backup')
+    .description('Look at what synod backup keeps, and restore it.')
+    .exitOverride();
   const command = (name: Name, usage: string, about: string, example: readonly string[]): Command =>
     add(backup, usage, about, example)
       .option('--key-file <file>', 'the key with which the backup is encrypted')
@@ -25,10 +28,12 @@ export function backupCommands(
         const commands = await import('./commands/backup.ts');
         done(await commands[name](where, givenTo(self) as BackupOptions, io));
       });
-  command('listBackup', 'list <where>', 'Show the spans of time that can be restored. Exit code 1 if a file is missing.', [
-    'synodctl backup list backups',
-    'synodctl backup list s3://bucket/prefix',
-  ]).option('--json', 'print JSON');
+  command(
+    'listBackup',
+    'list <where>',
+    'Show the spans of time that can be restored. Exit code 1 if a file is missing.',
+    ['synodctl backup list backups', 'synodctl backup list s3://bucket/prefix'],
+  ).option('--json', 'print JSON');
   replayOptions(
     command(
       'verifyBackup',
@@ -37,11 +42,16 @@ export function backupCommands(
       ['synodctl backup verify backups'],
     ),
   ).option('--json', 'print JSON, one object a line');
-  const restore = command('restoreBackup', 'restore <where>', 'Restore a backup: as a new cluster, or one store into a running cluster.', [
-    'synodctl backup restore backups --into data-new',
-    'synodctl backup restore backups --at 2027-01-05T09:30:00Z --into-store before',
-    'synodctl backup restore backups --store orders --revision 4711 --into-store orders-4711',
-  ])
+  const restore = command(
+    'restoreBackup',
+    'restore <where>',
+    'Restore a backup: as a new cluster, or one store into a running cluster.',
+    [
+      'synodctl backup restore backups --into data-new',
+      'synodctl backup restore backups --at 2027-01-05T09:30:00Z --into-store before',
+      'synodctl backup restore backups --store orders --revision 4711 --into-store orders-4711',
+    ],
+  )
     .option('--at <time>', 'as of this time: 2027-01-05T09:30:00Z, "2027-01-05 09:30" (local), or 10m for so long ago')
     .option('--revision <n>', 'as of this revision of the store (default of both: the end of the backup)')
     .option('--store <name>', 'the store in the backup, by name or number (default: default)')

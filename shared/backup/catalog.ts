@@ -134,7 +134,9 @@ function segmentOf(name: string, bytes: number): Segment | undefined {
 }
 
 function lackText(from: number, to: number): string {
-  return from === to ? `segment ${padded(from)}-* is missing` : `segments ${padded(from)}-* to ${padded(to)}-* are missing`;
+  return from === to
+    ? `segment ${padded(from)}-* is missing`
+    : `segments ${padded(from)}-* to ${padded(to)}-* are missing`;
 }
 
 /** The segments of a chain that can be restored. */

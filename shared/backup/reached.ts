@@ -22,7 +22,12 @@ export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): 
       signal?.throwIfAborted();
       if ($case === 'header') log = value.log;
       if ($case === 'batch' && isStoreLog(log))
-        reached.set(log, readChosen(value).batch.values().reduce(after, reached.get(log) ?? 1));
+        reached.set(
+          log,
+          readChosen(value)
+            .batch.values()
+            .reduce(after, reached.get(log) ?? 1),
+        );
     }
   };
   for (const { number, name } of chains.flatMap(({ segments }) => segments))

@@ -48,7 +48,11 @@ export interface Rebuilt {
 const SCRATCH_IDENTITY: StoreIdentity = { cluster: 'scratch', learner: '1', disk: '0'.repeat(32) };
 
 /** Lends the result to `use`. Rejects with DATA_LOSS or NOT_FOUND for a file, and with OUT_OF_RANGE for a revision. */
-export async function rebuild<T>(catalog: Catalog, how: Rebuild, use: (rebuilt: Rebuilt) => Promise<T> | T): Promise<T> {
+export async function rebuild<T>(
+  catalog: Catalog,
+  how: Rebuild,
+  use: (rebuilt: Rebuilt) => Promise<T> | T,
+): Promise<T> {
   const { upTo, machines = MACHINES } = how;
   const usual = withStores(machinesByLog(machines));
   const stopping = upTo && storeUpTo(upTo.revision);
@@ -81,7 +85,9 @@ async function fill(catalog: Catalog, store: Replica, how: Rebuild): Promise<Reb
     isDone: (log) => log === upTo?.log && isReached(),
     onRead: (bytes) => onProgress?.((read += bytes), all),
   });
-  await replay.take(base.name).catch(advise('If that file is moved away, an earlier snapshot is used, if there is one'));
+  await replay
+    .take(base.name)
+    .catch(advise('If that file is moved away, an earlier snapshot is used, if there is one'));
   for (const log of how.expected?.keys() ?? []) replay.compare(log);
   let point: Segment | undefined;
   for (const segment of segments) {

@@ -78,5 +78,8 @@ async function routeToRevision(catalog: Catalog, revision: number, log: string):
   const base = catalog.chains.findLast(({ bases }) => bases.length > 0)?.bases[0];
   if (oldest === undefined && base !== undefined) return routeIn(catalog, base);
   const why = oldest === undefined ? 'there is no complete snapshot' : `the backup begins at revision ${oldest}`;
-  throw new SynodError('OUT_OF_RANGE', `revision ${revision} cannot be restored: ${[why, ...catalog.missing].join('; ')}`);
+  throw new SynodError(
+    'OUT_OF_RANGE',
+    `revision ${revision} cannot be restored: ${[why, ...catalog.missing].join('; ')}`,
+  );
 }

@@ -48,7 +48,13 @@ export async function verify(catalog: Catalog, work: Work & Pick<Rebuild, 'wants
         for (const segment of route.segments) replayed.add(segment);
         const logs = [...store.names()];
         const revisions = logs.filter(isStoreLog).map((log) => [log, store.view(log, readHead).revision] as const);
-        sound.unshift({ base, to: point, logs: logs.length, digests: replay.compared, revisions: Object.fromEntries(revisions) });
+        sound.unshift({
+          base,
+          to: point,
+          logs: logs.length,
+          digests: replay.compared,
+          revisions: Object.fromEntries(revisions),
+        });
       }).catch(note);
     }
   }

@@ -29,7 +29,12 @@ interface LeaseTime {
 }
 
 /** All but the keys. */
-export function* beginning(rows: ReadableRows, { revision }: Head, time: LeaseTime, withHashes: boolean): Steps<Uint8Array> {
+export function* beginning(
+  rows: ReadableRows,
+  { revision }: Head,
+  time: LeaseTime,
+  withHashes: boolean,
+): Steps<Uint8Array> {
   const { now } = time;
   const deadlineOf = yield* time.deadlines(rows);
   const to = new ByteWriter(4_096).raw(SNAPSHOT_START);

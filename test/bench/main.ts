@@ -9,6 +9,7 @@ import type { Cluster, ClusterOptions, RoleCommand } from '../../services/local/
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { makeFolder } from '../../shared/process/files.ts';
 import { measureAgainst, measureTls } from './against.ts';
+import { measureBackup } from './backup.ts';
 import { casesOf, runCase, warmCluster } from './cases.ts';
 import type { CaseResult } from './cases.ts';
 import { measureCompare } from './compare.ts';
@@ -64,8 +65,11 @@ async function main(): Promise<number> {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => abort.abort());
   let cluster: Cluster | undefined;
   try {
-    if (options.what === 'scale') {
-      for (const line of await measureScale(folder, options, abort.signal, say)) console.log(line);
+    if (options.what === 'scale' || options.what === 'backup') {
+      const tables = options.what === 'scale' ? measureScale : measureBackup;
+      const lines = await tables(folder, options, abort.signal, say);
+      if (lines.length === 0) throw noCase(options.only);
+      for (const line of lines) console.log(line);
       return 0;
     }
     say('Measuring the disk …');

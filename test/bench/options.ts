@@ -16,6 +16,7 @@ export interface BenchOptions {
     | 'server'
     | 'compare'
     | 'replace'
+    | 'backup'
     | 'scale';
   /** The folder of the other version. */
   readonly other: string | undefined;
@@ -51,13 +52,16 @@ export interface BenchOptions {
   readonly svg: string | undefined;
   /** Compare run: an installed server of etcd. */
   readonly etcd: string | undefined;
+  /** Backup run: the size of the store that is restored, and an installed etcdutl. */
+  readonly megabytes: number;
+  readonly etcdutl: string | undefined;
   /** Compare run: mutual TLS on both sides, for clients and members. */
   readonly tls: boolean;
   /** Compare run: only puts and gets, and from h2load. */
   readonly h2load: boolean;
 }
 
-export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | scale | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
+export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | backup | scale | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
 
 Starts a cluster of its own, drives it through client processes, and prints proposals per second, latencies and the time of a failover.
 
@@ -68,6 +72,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   fast             instead: Fast Paxos beside Multi-Paxos, with messages held 5 ms each way, and 1 to 8 proposers on one log
   copy             instead: how long does an empty learner take to get the state of a log with --to commands?
   replace          instead: the gap in writes, and the throughput, while an acceptor that lost its disk is replaced
+  backup           instead: puts with and without synod backup, and the restore of a large store; --only puts or restore
   scale            instead: what more learners, acceptors and stores give and cost; --only learners, roles or stores
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
@@ -81,8 +86,8 @@ Starts a cluster of its own, drives it through client processes, and prints prop
                    Propose, ProposeStream, steady, idle, ready, gap killed, gap vanished; such as "^put 10$|gap"
   --quick          64 B only, one second each, one failover; compare: one pair for each goal, without the gaps
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
-  --json           print the results as JSON instead of a table (not scale, server)
-  --out FILE       where the results go (default results/bench-TIME.json; not scale, server)
+  --json           print the results as JSON instead of a table (not backup, scale, server)
+  --out FILE       where the results go (default results/bench-TIME.json; not backup, scale, server)
   --data DIR       the disk to measure: a folder is made in DIR and removed again (default results)
   --profile        have every role write a CPU profile (results/profile-TIME)
   --via WHOM       leader: clients find the leader; all: each process uses one proposer (default leader)
@@ -94,9 +99,11 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --from N --to N  memory, copy, keys: writes, default 1000000 and 5000000 (memory: 10000000)
   --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take longer (default 100)
   --minutes N      disks: how long (default 60)
-  --pairs N        trace, server, tls, against, compare: pairs of each case (default 6; compare: 3)
+  --pairs N        trace, backup, server, tls, against, compare: pairs of each case (default 6; compare: 3)
   --svg FILE       fast, compare: where the plot goes (default: beside the results)
   --etcd PROGRAM   compare: an installed etcd (default: Go builds the version of test/etcd/go, once)
+  --megabytes N    backup: the size of the store that is restored (default 1000; 20 with --quick)
+  --etcdutl PROGRAM  backup: also restore the same keys with this etcdutl, from synodctl snapshot save --format etcd
   --tls            compare: mutual TLS on both sides, for clients and between members
   --h2load         compare: only puts and gets, made by h2load, a generator that is not Synod's
 
@@ -132,6 +139,8 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       pairs: text,
       svg: text,
       etcd: text,
+      etcdutl: text,
+      megabytes: text,
       batch: text,
       'warm-up': text,
       'first-warm-up': text,
@@ -153,7 +162,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
   const via = values.via ?? 'leader';
   if (via !== 'leader' && via !== 'all')
     throw new SynodError('INVALID_ARGUMENT', `--via must be leader or all, not ${JSON.stringify(via)}`);
-  if ((what === 'scale' || what === 'server') && (values.json !== undefined || values.out !== undefined))
+  if (['backup', 'scale', 'server'].includes(what) && (values.json !== undefined || values.out !== undefined))
     throw new SynodError(
       'INVALID_ARGUMENT',
       `${what} only prints tables: leave out --json and --out, and redirect its output`,
@@ -198,6 +207,8 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     pairs: number('pairs', values.pairs, usual.pairs, 1),
     svg: values.svg,
     etcd: values.etcd,
+    etcdutl: values.etcdutl,
+    megabytes: number('megabytes', values.megabytes, quick ? 20 : 1_000, 1, 1_800),
     tls,
     h2load,
   };
@@ -222,6 +233,7 @@ function isKind(what: string): what is BenchOptions['what'] {
     'server',
     'compare',
     'replace',
+    'backup',
     'scale',
   ].includes(what);
 }

@@ -1,6 +1,7 @@
 /** The settings of all programs, from the schemas that read them. */
 import type { z } from 'zod';
 import { acceptorSettings } from '../../../services/acceptor/config.ts';
+import { backupSettings } from '../../../services/backup/config.ts';
 import { consoleSettings } from '../../../services/console/config.ts';
 import { learnerSettings } from '../../../services/learner/config.ts';
 import { proposerSettings } from '../../../services/proposer/config.ts';
@@ -34,6 +35,7 @@ export function settingsPage(): string {
     Acceptor: own(acceptor),
     Proposer: own(proposer),
     Learner: own(learner),
+    Backup: rowsOf(backupSettings),
     Console: rowsOf(consoleSettings),
     Scaler: rowsOf(scalerSettings),
   }).flatMap(([title, rows]) => [`## ${title}`, table(['setting', 'default', 'meaning'], rows)]);

@@ -52,7 +52,8 @@ export async function restoreAsCluster(
   const lines = [
     `Restored as of ${found.time}: ${countText(Object.keys(found.logs).length, 'log')} (--json lists where each ends).`,
     ...Object.entries(found.revisions).map(
-      ([log, revision]) => `Store ${String(storeNumber(log))} has the keys of revision ${String(revision)}, and goes on far above it.`,
+      ([log, revision]) =>
+        `Store ${String(storeNumber(log))} has the keys of revision ${String(revision)}, and goes on far above it.`,
     ),
     'Restart all clients, and set back the slots that subscribers have saved. The new cluster needs a backup of its own.',
     ...next(plan, learner),

@@ -25,7 +25,12 @@ interface Options extends CommonOptions {
   readonly replace?: boolean;
 }
 
-export async function restoreAsStore(catalog: Catalog, question: StoreQuestion, options: Options, io: Io): Promise<number> {
+export async function restoreAsStore(
+  catalog: Catalog,
+  question: StoreQuestion,
+  options: Options,
+  io: Io,
+): Promise<number> {
   const context = await contextOf(options, io);
   // Before the replay, which may take minutes: a wrong address shows at once.
   await withClient(context, ['learner'], (client) => listedBy(client));

@@ -24,7 +24,11 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
 }
 
 /** `store` must know the state machine of stores. `ends`: where its logs end now. `reached`: see `Filled`. */
-export function skipRevisions(store: Replica, ends: ReadonlyMap<string, number>, reached?: ReadonlyMap<string, number>): void {
+export function skipRevisions(
+  store: Replica,
+  ends: ReadonlyMap<string, number>,
+  reached?: ReadonlyMap<string, number>,
+): void {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
     const { revision } = store.view(log, readHead);

@@ -152,23 +152,23 @@ async function finishLearner(
 /** Takes the logs of another learner. The copies are compared without state machines, as the source is read. */
 export function copying(source: Source): Fill {
   return async (folder, identity) => {
-   await fillAndClose(await openReplica({ folder, identity }), async (store) => {
-    for (const [log, end] of source.ends)
-      try {
-        await copyLog(source, store, log, end);
-      } catch (error) {
-        // Leaving the log out would lose it, and would not repair the new disk.
-        if (isOfNewDisk(error)) throw error;
-        const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellName(asLeftOut(log))}`;
-        throw new SynodError(
-          'DATA_LOSS',
-          `log "${log}" cannot be restored: ${messageOf(error)}. Restore from another learner, or ${way}`,
-          'none',
-          error,
-        );
-      }
-  });
-  return source;
+    await fillAndClose(await openReplica({ folder, identity }), async (store) => {
+      for (const [log, end] of source.ends)
+        try {
+          await copyLog(source, store, log, end);
+        } catch (error) {
+          // Leaving the log out would lose it, and would not repair the new disk.
+          if (isOfNewDisk(error)) throw error;
+          const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellName(asLeftOut(log))}`;
+          throw new SynodError(
+            'DATA_LOSS',
+            `log "${log}" cannot be restored: ${messageOf(error)}. Restore from another learner, or ${way}`,
+            'none',
+            error,
+          );
+        }
+    });
+    return source;
   };
 }
 
@@ -200,7 +200,11 @@ async function copyLog(source: Source, to: Replica, log: string, end: number): P
 }
 
 /** Takes the rows of a log. Their checksums are checked, and the digest at the end. */
-export async function copyRows({ store, ends }: Pick<Source, 'store' | 'ends'>, to: Replica, log: string): Promise<void> {
+export async function copyRows(
+  { store, ends }: Pick<Source, 'store' | 'ends'>,
+  to: Replica,
+  log: string,
+): Promise<void> {
   // This drops old entries that are damaged.
   for (const _pause of store.check(log));
   const source = store.copyOut(log);

@@ -1,0 +1,131 @@
+/** A learner's data in memory, and followers that keep a backup of it in a folder, one round at a time. */
+import { createHash } from 'node:crypto';
+import { Follower } from '../../services/backup/follower.ts';
+import type { FollowerSettings } from '../../services/backup/follower.ts';
+import type { Learner } from '../../services/backup/learner.ts';
+import { COPY_LIMITS } from '../../services/learner/copy/copying.ts';
+import { CopySource } from '../../services/learner/copy/source.ts';
+import { StoppedLogs } from '../../services/learner/stopped.ts';
+import { Waiting } from '../../services/learner/waiting.ts';
+import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
+import type { Target } from '../../shared/backup/target.ts';
+import { Batch } from '../../shared/base/batch.ts';
+import { Scheduler } from '../../shared/base/scheduler.ts';
+import { readHead } from '../../shared/kv/head.ts';
+import { storeLog, withStores } from '../../shared/kv/log.ts';
+import { STORE_VERSION } from '../../shared/kv/machine.ts';
+import { encodeEntry } from '../../shared/machine/entry.ts';
+import { encodeJson } from '../../shared/machine/json.ts';
+import { machineLog, MACHINES, machinesByLog } from '../../shared/machine/machines.ts';
+import { CLASSIC } from '../../shared/paxos/ballot.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
+import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { DeepPartial } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { ManualClock } from './manual-clock.ts';
+import { silentLog } from './silent-log.ts';
+
+export const STORE = storeLog(1);
+export const BEGIN = Date.parse('2027-01-05T09:00:00Z');
+
+const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
+const CLIENT = 'c'.repeat(32);
+
+export class Followed {
+  readonly store: Replica;
+  /** The wall clock of the followers. */
+  now = BEGIN;
+  cluster = 'followed';
+  /** Called before each copy is begun. */
+  onCopy: (log: string, isWhole: boolean) => void = () => undefined;
+  readonly #clock = new ManualClock();
+  readonly #source: CopySource;
+
+  private constructor(store: Replica) {
+    const clock = this.#clock;
+    const scheduler = new Scheduler({ now: () => 0, nextTick: setImmediate });
+    const ports = { clock, scheduler, onDamage: () => undefined, isLost: () => false };
+    const stopped = new StoppedLogs(silentLog, new Waiting(clock));
+    this.store = store;
+    this.#source = new CopySource(store, stopped, () => createHash('sha256'), COPY_LIMITS, ports);
+  }
+
+  static async open(): Promise<Followed> {
+    const identity = { cluster: 'followed', learner: '1', disk: 'ab' };
+    const machineOf = withStores(machinesByLog(MACHINES));
+    return new Followed(await openMemoryStore(new MemoryDisk(), { identity, machineOf }));
+  }
+
+  get revision(): number {
+    return this.store.view(STORE, readHead).revision;
+  }
+
+  /** Has these values chosen, as one batch. */
+  append(log: string, ...payloads: readonly (string | Uint8Array)[]): void {
+    const first = this.store.progress(log)?.next ?? 0;
+    const entries = first === 0 ? [encodeEntry({ kind: 'open-session', client: CLIENT })] : [];
+    for (const value of payloads) {
+      const sequence = first + entries.length;
+      const payload = Buffer.from(value);
+      entries.push(
+        encodeEntry({ kind: 'command', client: CLIENT, session: 0, sequence, acknowledged: sequence - 1, payload }),
+      );
+    }
+    for (const _pause of this.store.apply({ log, first, ballot: BALLOT, batch: Batch.of(entries) }));
+  }
+
+  execute(machine: string, command: object): void {
+    this.append(machineLog(machine), encodeJson(command));
+    for (const log of [...this.store.names()]) if (this.store.isEnded(log)) this.store.end(log);
+  }
+
+  command(command: DeepPartial<Command>, log = STORE): void {
+    this.append(log, Command.encode(Command.fromPartial({ version: STORE_VERSION, ...command })).finish());
+  }
+
+  /** One command with a put for each key. */
+  put(...keys: readonly string[]): void {
+    this.command({ requests: keys.map((key) => putOf(key)) });
+  }
+
+  follower(target: Target, settings: Partial<FollowerSettings> = {}): Follower {
+    const findLearners = () => Promise.resolve([(): Learner => this.#learner()]);
+    return new Follower(
+      { target, findLearners, log: silentLog, clock: this.#clock, unixMs: () => this.now },
+      { intervalMs: 1_000, snapshotMs: Infinity, keepMs: Infinity, ...settings },
+    );
+  }
+
+  /** So many rounds, a second apart. Each waits for the snapshot that it begins. */
+  async rounds(follower: Follower, count = 1): Promise<void> {
+    for (let round = 0; round < count; round++) {
+      this.now += 1_000;
+      await follower.round();
+      await follower.settled();
+    }
+  }
+
+  #learner(): Learner {
+    const { store } = this;
+    return {
+      address: 'memory',
+      cluster: () => Promise.resolve(this.cluster),
+      list: () => {
+        const logs = [...store.logs()].map(({ log, first, next }) => ({ log, first, applied: next }));
+        return Promise.resolve({ logs, doubt: undefined });
+      },
+      isEnded: (_cluster, log) => Promise.resolve(store.isEnded(log)),
+      copy: (_cluster, question) => {
+        this.onCopy(question.log, question.whole);
+        const parts = this.#source.parts(question);
+        return { from: 'memory', parts: { next: async () => parts.next() }, close: () => void parts.return() };
+      },
+      close: () => undefined,
+    };
+  }
+}
+
+export function putOf(key: string, lease = 0n) {
+  return {
+    request: { $case: 'put', value: { key: Buffer.from(key), value: Buffer.from(`of ${key}`), lease } },
+  } as const;
+}
