@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { Daemon } from './suite.ts';
 
@@ -15,6 +15,9 @@ export class Kubeadm {
   readonly #port: number;
   readonly #kubeconfig: string;
   readonly #agent: Agent;
+  readonly #daemons: Daemon[] = [];
+  /** The API server that was started last. */
+  server!: Daemon;
 
   /** Makes the certificates in a folder. `port`: that of the API server. */
   constructor(folder: string, port: number) {
@@ -49,8 +52,17 @@ export class Kubeadm {
     return join(this.#folder, 'pki', name);
   }
 
-  apiServer(stores: readonly string[]): Daemon {
-    return this.#run('kube-apiserver', {
+  /** Those that give a learner the certificates of etcd. */
+  get learnerFlags(): string[] {
+    return [
+      ...['--etcd-cert', this.pki('etcd/server.crt'), '--etcd-key', this.pki('etcd/server.key')],
+      ...['--etcd-ca', this.pki('etcd/ca.crt')],
+    ];
+  }
+
+  /** Resolves when the API server is ready. */
+  async startServer(stores: readonly string[]): Promise<void> {
+    this.server = this.run('kube-apiserver', {
       'etcd-servers': stores.map((each) => `https://${each}`).join(),
       'etcd-cafile': this.pki('etcd/ca.crt'),
       'etcd-certfile': this.pki('apiserver-etcd-client.crt'),
@@ -66,13 +78,35 @@ export class Kubeadm {
       ...{ 'bind-address': '127.0.0.1', 'secure-port': String(this.#port) },
       ...{ 'advertise-address': '127.0.0.1', 'endpoint-reconciler-type': 'none' },
     });
+    await this.server.until('it is ready', async () => (await text(await this.open('GET', '/readyz'))) === 'ok');
   }
 
-  controllerManager(): Daemon {
-    return this.#run('kube-controller-manager', {
+  startControllers(): Daemon {
+    return this.run('kube-controller-manager', {
       ...{ kubeconfig: this.#kubeconfig, 'secure-port': '0', 'leader-elect': 'false' },
       controllers: 'deployment,replicaset,serviceaccount,namespace',
     });
+  }
+
+  /** As a controller would: again after a failure, whose outcome is not known. */
+  create(path: string, object: object): Promise<void> {
+    return this.server.until(`an object is created in ${path}`, () =>
+      this.call('POST', path, object).then(Boolean, (error: unknown) => {
+        if (!String(error).includes('AlreadyExists')) throw error;
+        return true;
+      }),
+    );
+  }
+
+  /** Creates a Deployment, and waits for its three pods. */
+  async controllersWork(name: string): Promise<void> {
+    const labels = { app: name };
+    const template = { metadata: { labels }, spec: { containers: [{ name, image: 'unused' }] } };
+    const spec = { replicas: 3, selector: { matchLabels: labels }, template };
+    await this.create('/apis/apps/v1/namespaces/default/deployments', { metadata: { name }, spec });
+    const pods = `/api/v1/namespaces/default/pods?labelSelector=app=${name}`;
+    const count = async (): Promise<number> => (await this.call<{ items: unknown[] }>('GET', pods)).items.length;
+    await this.server.until(`${name} has three pods`, async () => (await count()) === 3);
   }
 
   /** Rejects unless it succeeds. */
@@ -91,7 +125,15 @@ export class Kubeadm {
     return response;
   }
 
-  close(): void {
+  /** Starts a program that runs until `close`. */
+  run(program: string, given: Readonly<Record<string, string>>): Daemon {
+    const daemon = new Daemon(program, flags(given), join(this.#folder, `${basename(program)}.log`));
+    this.#daemons.push(daemon);
+    return daemon;
+  }
+
+  async close(): Promise<void> {
+    for (const each of this.#daemons) await each.kill();
     this.#agent.destroy();
   }
 
@@ -101,9 +143,5 @@ export class Kubeadm {
       'req -x509 -newkey rsa:2048 -noenc -subj /CN=root -CA ca.crt -CAkey ca.key -out root.crt -keyout root.key ' +
       '-addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth';
     execFileSync('openssl', args.split(' '), { cwd: this.pki('etcd'), stdio: 'pipe' });
-  }
-
-  #run(program: string, given: Readonly<Record<string, string>>): Daemon {
-    return new Daemon(program, flags(given), join(this.#folder, `${program}.log`));
   }
 }

@@ -4,14 +4,12 @@
  */
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { storeLog } from '../../../../shared/kv/log.ts';
 import { built, Harness, main, runToEnd, scratch } from '../../../support/cluster.ts';
 import { freePorts } from '../../../support/ports.ts';
 import { Kubeadm } from '../kubeadm.ts';
 import { describeSuite } from '../suite.ts';
-import type { Daemon } from '../suite.ts';
 
 const OBJECTS = 10_000;
 const OBJECT_BYTES = 10_000;
@@ -31,44 +29,18 @@ const textOf = (name: string): string => name.padEnd(OBJECT_BYTES, `${name} `);
 
 describeSuite('kube-apiserver and kube-controller-manager', () => {
   const { path: folder, remove } = scratch();
-  const daemons: Daemon[] = [];
   let harness: Harness;
   let kube: Kubeadm;
-  let server: Daemon;
 
   const learners = (): string[] => harness.cluster.members.flatMap(({ etcd }) => etcd ?? []);
 
-  async function startServer(): Promise<void> {
-    daemons.push((server = kube.apiServer(learners())));
-    await server.until('it is ready', async () => (await text(await kube.open('GET', '/readyz'))) === 'ok');
-  }
-
-  /** As a controller would: again after a failure, whose outcome is not known. */
-  function create(path: string, object: object): Promise<void> {
-    return server.until(`an object is created in ${path}`, () =>
-      kube.call('POST', path, object).then(Boolean, (error: unknown) => {
-        if (!String(error).includes('AlreadyExists')) throw error;
-        return true;
-      }),
-    );
-  }
-
   const createMap = (name: string, kind: string): Promise<void> =>
-    create(MAPS, { metadata: { name, labels: { kind } }, data: { text: textOf(name) } });
+    kube.create(MAPS, { metadata: { name, labels: { kind } }, data: { text: textOf(name) } });
 
   /** From the API server's cache, which only its watch of the store keeps up to date. */
   const cached = (kind: string): Promise<List> =>
     kube.call('GET', `${MAPS}?resourceVersion=0&labelSelector=kind=${kind}`);
   const namesIn = ({ items }: List): string[] => items.map(({ metadata }) => metadata.name).sort();
-
-  async function controllersWork(name: string): Promise<void> {
-    const labels = { app: name };
-    const template = { metadata: { labels }, spec: { containers: [{ name, image: 'unused' }] } };
-    const spec = { replicas: 3, selector: { matchLabels: labels }, template };
-    await create('/apis/apps/v1/namespaces/default/deployments', { metadata: { name }, spec });
-    const pods = (): Promise<List> => kube.call('GET', `/api/v1/namespaces/default/pods?labelSelector=app=${name}`);
-    await server.until(`${name} has three pods`, async () => (await pods()).items.length === 3);
-  }
 
   async function expectAllObjects(): Promise<void> {
     const { items } = await cached('bulk');
@@ -92,22 +64,17 @@ describeSuite('kube-apiserver and kube-controller-manager', () => {
   beforeAll(async () => {
     await built();
     kube = new Kubeadm(folder, (await freePorts(1))[0]!);
-    const learner = [
-      ...['--etcd-cert', kube.pki('etcd/server.crt'), '--etcd-key', kube.pki('etcd/server.key')],
-      ...['--etcd-ca', kube.pki('etcd/ca.crt')],
-    ];
-    harness = await Harness.start({ roleArguments: { learner } });
-    await startServer();
-    daemons.push(kube.controllerManager());
+    harness = await Harness.start({ roleArguments: { learner: kube.learnerFlags } });
+    await kube.startServer(learners());
+    kube.startControllers();
   });
   afterAll(async () => {
-    for (const each of daemons) await each.kill();
-    (kube as Kubeadm | undefined)?.close();
+    await (kube as Kubeadm | undefined)?.close();
     await (harness as Harness | undefined)?.stop();
     remove();
   });
 
-  test('a Deployment gets its pods', () => controllersWork('first'));
+  test('a Deployment gets its pods', () => kube.controllersWork('first'));
 
   test('10,000 objects of 10 KB are created, and a restarted API server loads them all', async () => {
     let next = 0;
@@ -115,9 +82,9 @@ describeSuite('kube-apiserver and kube-controller-manager', () => {
       while (next < OBJECTS) await createMap(`bulk-${next++}`, 'bulk');
     };
     await Promise.all(Array.from({ length: WRITERS }, write));
-    await server.kill();
-    await startServer();
-    await server.until('the cache is filled', () => cached('none').then(Boolean));
+    await kube.server.kill();
+    await kube.startServer(learners());
+    await kube.server.until('the cache is filled', () => cached('none').then(Boolean));
     await expectAllObjects();
   });
 
@@ -141,10 +108,10 @@ describeSuite('kube-apiserver and kube-controller-manager', () => {
       await harness.end(role, id);
       await createMap(`${role}-${id}`, 'watched');
       written.push(`${role}-${id}`);
-      await controllersWork(`${role}-${id}`);
+      await kube.controllersWork(`${role}-${id}`);
       await harness.back(role, id);
     }
-    await server.until('the watch has caught up', () => Promise.resolve(seen.length >= written.length));
+    await kube.server.until('the watch has caught up', () => Promise.resolve(seen.length >= written.length));
     expect(seen).toEqual(written);
     watch.destroy();
   });
@@ -156,7 +123,7 @@ describeSuite('kube-apiserver and kube-controller-manager', () => {
     await kube.call('DELETE', `${MAPS}/before`);
     await createMap('after', 'restored');
     const shows = (name: string): Promise<void> =>
-      server.until(`the cache has only "${name}"`, async () => namesIn(await cached('restored')).join() === name);
+      kube.server.until(`the cache has only "${name}"`, async () => namesIn(await cached('restored')).join() === name);
     await shows('after');
     const newest = BigInt((await cached('restored')).metadata.resourceVersion);
 
@@ -164,6 +131,6 @@ describeSuite('kube-apiserver and kube-controller-manager', () => {
     await shows('before');
     expect(BigInt((await cached('restored')).metadata.resourceVersion)).toBeGreaterThan(newest);
     await expectAllObjects();
-    await controllersWork('restored');
+    await kube.controllersWork('restored');
   });
 });
