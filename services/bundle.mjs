@@ -1,7 +1,8 @@
 /**
  * Replaces each role's compiled main.js by one file with only the code that the role can reach. That starts several times
  * faster than hundreds of modules do, and takes less memory. Names are kept, so that stack traces can be read.
- * synodctl gets the same, with what only a few of its commands need in further files.
+ * synodctl gets the same, with what only a few of its commands need in further files. And the library for S3 becomes one
+ * file, a small part of its packages.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,6 +20,16 @@ const requiredBuiltins = {
       kind === 'import-statement' ? { path, namespace: 'builtin', sideEffects: false } : undefined,
     );
     onLoad({ filter: /^/, namespace: 'builtin' }, ({ path }) => ({ contents: `module.exports = require('${path}');` }));
+  },
+};
+
+const S3_LIBRARY = 'shared/backup/targets/s3-library';
+
+/** The part of synodctl that reads from S3 uses the same file as `synod backup`. */
+const sharedS3Library = {
+  name: 'shared-s3-library',
+  setup({ onResolve }) {
+    onResolve({ filter: /\/s3-library\.ts$/ }, () => ({ path: `../../../${S3_LIBRARY}.js`, external: true }));
   },
 };
 
@@ -47,8 +58,24 @@ const OPTIONS = {
 rmSync(join(ROOT, 'dist/services/cli/parts'), { recursive: true, force: true });
 const built = await Promise.all([
   build({ ...OPTIONS, entryPoints: ['acceptor', 'proposer', 'learner'].map((role) => `services/${role}/main.ts`) }),
-  build({ ...OPTIONS, entryPoints: ['services/cli/main.ts'], splitting: true, chunkNames: 'cli/parts/[name]-[hash]' }),
+  build({
+    ...OPTIONS,
+    entryPoints: ['services/cli/main.ts'],
+    splitting: true,
+    chunkNames: 'cli/parts/[name]-[hash]',
+    plugins: [requiredBuiltins, sharedS3Library],
+  }),
+  build({
+    ...OPTIONS,
+    entryPoints: [`${S3_LIBRARY}.ts`],
+    outbase: '.',
+    outdir: 'dist',
+    // Only its ES modules let unused commands be left out.
+    mainFields: ['module', 'main'],
+    // It speaks of later versions of the library, which a user cannot install.
+    define: { 'process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED': '"true"' },
+  }),
 ]);
 const inputs = Object.assign({}, ...built.map(({ metafile }) => metafile.inputs));
-const notices = licencesOf('The code of the roles and of synodctl', { inputs }, ROOT);
+const notices = licencesOf('The code of the roles, of synodctl and for S3', { inputs }, ROOT);
 writeFileSync(join(ROOT, 'dist/services/licences.txt'), notices);

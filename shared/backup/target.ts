@@ -1,4 +1,6 @@
 /** Where a backup lies. The format knows only this interface. */
+import { SynodError } from '../base/errors.ts';
+import { encrypted, readKey, unencrypted } from './targets/encrypted.ts';
 import { folderTarget } from './targets/folder.ts';
 import type { Target } from './targets/port.ts';
 
@@ -9,7 +11,23 @@ export interface TargetOptions {
   readonly keyFile?: string | undefined;
 }
 
-/** `where` is a folder. Creates nothing: a folder is made by the first `put`. */
-export function openTarget(where: string, _options: TargetOptions = {}): Promise<Target> {
-  return Promise.resolve(folderTarget(where));
+/** `where` is a folder or `s3://BUCKET/PREFIX`. Creates nothing: a folder is made by the first `put`. */
+export async function openTarget(where: string, { keyFile }: TargetOptions = {}): Promise<Target> {
+  const key = keyFile === undefined ? undefined : await readKey(keyFile);
+  const target = await placeOf(where);
+  return key === undefined ? unencrypted(target) : encrypted(target, key);
+}
+
+async function placeOf(where: string): Promise<Target> {
+  // A mistyped URL must not become a folder on the very machine that the backup is to outlive.
+  if (where !== '' && !/^(s3:|[a-z][a-z0-9+]+:\/)/i.test(where)) return folderTarget(where);
+  const [, bucket, path = ''] = /^s3:\/\/([\w.-]+)(\/.*)?$/.exec(where) ?? [];
+  if (bucket === undefined)
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      'a backup lies in a folder or at s3://BUCKET/PREFIX. The address of a server goes into AWS_ENDPOINT_URL',
+    );
+  const { s3Target } = await import('./targets/s3.ts');
+  const folders = path.split('/').filter((folder) => folder !== '');
+  return s3Target(bucket, folders.map((folder) => `${folder}/`).join(''));
 }

@@ -11,6 +11,8 @@ import type { Content, StoredFile, Target } from './port.ts';
 
 const DRAFT = '.synod-draft.';
 const READ_BYTES = 1024 * 1024;
+/** A backup can have some hundred thousand files, and a network disk takes a round trip for each. */
+const STATS_AT_ONCE = 64;
 
 export function folderTarget(path: string): Target {
   const folder = resolve(path);
@@ -18,12 +20,20 @@ export function folderTarget(path: string): Target {
 
   /** The system's errors get a text for people. Those of a file's content stay what they are. */
   const failure = (what: string, error: unknown): unknown =>
-    error instanceof Error && 'syscall' in error ? folderError(`cannot ${what}`, error, folder) : error;
+    typeof error === 'object' && error !== null && 'syscall' in error
+      ? folderError(`cannot ${what}`, error, folder)
+      : error;
 
   /** Makes the folder, and removes the drafts that a crash has left. */
   async function prepare(): Promise<void> {
     for (const made of makeFolder(folder)) syncFolder(dirname(made));
     for (const name of await readdir(folder)) if (name.startsWith(DRAFT)) await rm(join(folder, name), { force: true });
+  }
+
+  async function fileOf(name: string): Promise<StoredFile[]> {
+    // Retention may remove a file while somebody else lists.
+    const found = await unlessMissing(stat(join(folder, name)));
+    return found?.isFile() === true ? [{ name, bytes: found.size }] : [];
   }
 
   return {
@@ -52,13 +62,11 @@ export function folderTarget(path: string): Target {
 
     async list(): Promise<StoredFile[]> {
       try {
+        const all = (await unlessMissing(readdir(folder))) ?? [];
+        const names = all.filter((name) => !name.startsWith('.') && !isNoMatter(name)).sort();
         const files: StoredFile[] = [];
-        for (const name of (await unlessMissing(readdir(folder)))?.sort() ?? []) {
-          if (name.startsWith('.') || isNoMatter(name)) continue;
-          // Retention may remove a file while somebody else lists.
-          const found = await unlessMissing(stat(join(folder, name)));
-          if (found?.isFile() === true) files.push({ name, bytes: found.size });
-        }
+        for (let at = 0; at < names.length; at += STATS_AT_ONCE)
+          files.push(...(await Promise.all(names.slice(at, at + STATS_AT_ONCE).map(fileOf))).flat());
         return files;
       } catch (error) {
         throw failure(`list ${folder}`, error);

@@ -1,0 +1,121 @@
+/** A backup in S3, or in a server that speaks its protocol. The library finds the endpoint and the credentials. */
+import { extname } from 'node:path/posix';
+import { messageOf, SynodError } from '../../base/errors.ts';
+import { inPieces } from './pieces.ts';
+import type { Content, StoredFile, Target } from './port.ts';
+import * as s3 from './s3-library.ts';
+
+/** One part is in memory at a time. S3 takes 10,000 of them, so a file can have 156 GiB. */
+export const PART_BYTES = 16 * 1024 * 1024;
+/** The library would wait for ever for a server that has gone silent. */
+const TIMEOUTS = { connectionTimeout: 10_000, socketTimeout: 60_000 };
+
+/** `prefix` is empty, or ends with a slash. */
+export function s3Target(Bucket: string, prefix: string): Target {
+  const where = `s3://${Bucket}/${prefix}`.slice(0, -1);
+  const { AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 } = process.env;
+  const client = new s3.S3Client({
+    region: [AWS_REGION, AWS_DEFAULT_REGION].find(Boolean) ?? 'us-east-1',
+    followRegionRedirects: true,
+    // Other servers than Amazon's seldom have a name in DNS for each bucket, and not all know its newer checksums.
+    forcePathStyle: [AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL].some(Boolean),
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    requestHandler: TIMEOUTS,
+  });
+  const objectOf = (name: string): { Bucket: string; Key: string } => ({ Bucket, Key: prefix + name });
+  const ownFiles = { Bucket, Prefix: prefix, Delimiter: '/' };
+
+  /** Parts that a crash or a failure has left are invisible, but cost money. */
+  async function abortUploads(extension: string): Promise<void> {
+    const { Uploads = [] } = await client.send(new s3.ListMultipartUploadsCommand(ownFiles));
+    // Other kinds of files, and those further down, are somebody else's. Not every server heeds the delimiter here.
+    for (const { Key = '', UploadId } of Uploads)
+      if (Key.startsWith(prefix) && !Key.includes('/', prefix.length) && extname(Key) === extension)
+        await client.send(new s3.AbortMultipartUploadCommand({ Bucket, Key, UploadId }));
+  }
+  let tidied: Promise<void> | undefined;
+
+  return {
+    where,
+
+    async put(name: string, content: Content): Promise<void> {
+      const object = objectOf(name);
+      const failed = failing(`write ${where}/${name}`);
+      const Parts: { PartNumber: number; ETag: string | undefined }[] = [];
+      let UploadId: string | undefined;
+      try {
+        for await (const Body of inPieces(content, PART_BYTES)) {
+          if (UploadId === undefined && Body.length < PART_BYTES) {
+            await client.send(new s3.PutObjectCommand({ ...object, Body })).catch(failed);
+            return;
+          }
+          if (UploadId === undefined) {
+            // A backup must not depend on the right to tidy up.
+            await (tidied ??= abortUploads(extname(name)).catch(() => undefined));
+            ({ UploadId } = await client.send(new s3.CreateMultipartUploadCommand(object)).catch(failed));
+          }
+          if (Body.length === 0) break;
+          const part = { ...object, UploadId, PartNumber: Parts.length + 1, Body };
+          const { ETag } = await client.send(new s3.UploadPartCommand(part)).catch(failed);
+          Parts.push({ PartNumber: part.PartNumber, ETag });
+        }
+        const whole = { ...object, UploadId, MultipartUpload: { Parts } };
+        await client.send(new s3.CompleteMultipartUploadCommand(whole)).catch(failed);
+      } catch (error) {
+        if (UploadId !== undefined)
+          await client.send(new s3.AbortMultipartUploadCommand({ ...object, UploadId })).catch(() => {
+            tidied = undefined;
+          });
+        throw error;
+      }
+    },
+
+    async *get(name: string): AsyncIterable<Uint8Array> {
+      try {
+        const { Body } = await client.send(new s3.GetObjectCommand(objectOf(name)));
+        yield* Body as AsyncIterable<Uint8Array>;
+      } catch (error) {
+        if (error instanceof s3.S3ServiceException && error.name === 'NoSuchKey')
+          throw new SynodError('NOT_FOUND', `${where}/${name} is missing`);
+        failing(`read ${where}/${name}`)(error);
+      }
+    },
+
+    async list(): Promise<StoredFile[]> {
+      const files: StoredFile[] = [];
+      let ContinuationToken: string | undefined;
+      do {
+        const command = new s3.ListObjectsV2Command({ ...ownFiles, ContinuationToken });
+        const page = await client.send(command).catch(failing(`list ${where}`));
+        for (const { Key = '', Size = 0 } of page.Contents ?? [])
+          files.push({ name: Key.slice(prefix.length), bytes: Size });
+        ContinuationToken = page.IsTruncated === true ? page.NextContinuationToken : undefined;
+      } while (ContinuationToken !== undefined);
+      // A web console makes a folder as an object without a name in it.
+      return files.filter(({ name }) => /^[^.]/.test(name)).sort((a, b) => (a.name < b.name ? -1 : 1));
+    },
+
+    async remove(name: string): Promise<void> {
+      await client.send(new s3.DeleteObjectCommand(objectOf(name))).catch(failing(`remove ${where}/${name}`));
+    },
+
+    close: (): void => client.destroy(),
+  };
+}
+
+/** Throws UNAVAILABLE for what may pass, and FAILED_PRECONDITION for what needs a person. */
+function failing(what: string): (error: unknown) => never {
+  return (error) => {
+    const isAnswer = error instanceof s3.S3ServiceException;
+    const status = isAnswer ? (error.$metadata.httpStatusCode ?? 0) : 0;
+    const isRefused = status >= 300 && status < 500 && ![408, 409, 429].includes(status);
+    const passes = !isRefused || (isAnswer && ['RequestTimeout', 'NoSuchUpload', 'ExpiredToken'].includes(error.name));
+    const lacksCredentials = error instanceof Error && error.name === 'CredentialsProviderError';
+    const advice = status === 403 || lacksCredentials ? '. Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY' : '';
+    // A name with several addresses fails with one error for each, and no text of its own.
+    const said = messageOf(error instanceof AggregateError ? error.errors[0] : error).replace(/\.$/, '');
+    const text = `cannot ${what}: ${said}${isAnswer ? ` (${error.name})` : ''}${advice}`;
+    throw new SynodError(passes ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', text, 'none', error);
+  };
+}
