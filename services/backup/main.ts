@@ -14,6 +14,10 @@ import { backupSettings } from './config.ts';
 import { Follower } from './follower.ts';
 import { GrpcLearner } from './grpc.ts';
 import type { Learner } from './learner.ts';
+import { Reporter } from './reporter.ts';
+import type { ReporterPorts } from './reporter.ts';
+import { sendReport } from './send-report.ts';
+import type { Learners } from './send-report.ts';
 
 const SUMMARY = 'follows a cluster, and keeps a backup from which it can be restored as of any second.';
 
@@ -29,20 +33,26 @@ runMain(async () => {
   const named = isFlag('port.base') && !isFlag('endpoints') ? undefined : config.endpoints;
   const where = named === undefined ? { portBase: String(config['port.base']) } : { endpoints: named };
   const files = readTls({}, { ca: config['tls.ca'], cert: config['tls.cert'], key: config['tls.key'] });
-  const findLearners = async (): Promise<(() => Learner)[]> => {
+  const findAll = async (): Promise<Learners> => {
     try {
       const endpoints = await findEndpoints(where, { env: process.env, listens });
       const tls = typeof files === 'object' ? files : operate(endpoints, config.secret);
-      return endpoints.reachable('learner').map((address) => () => new GrpcLearner(address, tls));
+      return { addresses: endpoints.reachable('learner'), tls };
     } catch (error) {
       throw error instanceof UsageError ? new SynodError('INVALID_ARGUMENT', error.message) : error;
     }
+  };
+  const findLearners = async (): Promise<(() => Learner)[]> => {
+    const { addresses, tls } = await findAll();
+    return addresses.map((address) => () => new GrpcLearner(address, tls));
   };
   const target = await openTarget(config.to, { keyFile: config['key.file'] });
   const follower = new Follower(
     { target, findLearners, log, clock: realClock, unixMs: Date.now },
     { intervalMs: config.interval, snapshotMs: config['snapshot.interval'], keepMs: config.keep },
   );
+  const send: ReporterPorts['send'] = async (report) => sendReport(await findAll(), follower.cluster ?? '', report);
+  const reporter = new Reporter({ follower, target, send, log, clock: realClock, unixMs: Date.now });
   const stop = new AbortController();
   const running = follower.run(stop.signal);
   lifecycle.onStop('backup', async () => {
@@ -50,5 +60,5 @@ runMain(async () => {
     await running;
     target.close();
   });
-  await running;
+  await Promise.all([running, reporter.run(stop.signal)]);
 });

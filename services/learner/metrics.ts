@@ -39,6 +39,8 @@ const GAUGES = {
   kv_full: 'Stores that have the alarm NOSPACE, and take no new data',
   kv_watches: 'Open watches',
   kv_watches_behind: 'Watches that have not had all changes yet',
+  backup_timestamp_seconds: 'The newest point that the backup can restore; 0 until synod backup has reported one',
+  backup_bytes: 'Size of the files of the backup, as last reported',
 } as const;
 export type Gauges = Readonly<Record<keyof typeof GAUGES, () => number>>;
 

@@ -77,6 +77,7 @@ export const RIGHTS: Rights = new Map([
     logs: READ,
     status: READ,
     forgetLearner: OPERATE,
+    reportBackup: OPERATE,
     reach: REACH,
     sessions: ['proposer'],
     compare: ['learner'],
@@ -135,6 +136,8 @@ function refusal(allowed: string, caller: Caller, isForOperators: boolean): Syno
 /** Whether a method changes the cluster itself: such calls are logged. */
 export function isOperation(path: string): boolean {
   const roles = RIGHTS.get(path);
+  // It changes nothing, and comes every few seconds.
+  if (path === LearnerServiceService.reportBackup.path) return false;
   return roles?.includes('operator') === true && !roles.includes('learner');
 }
 

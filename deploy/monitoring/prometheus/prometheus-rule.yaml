@@ -425,6 +425,17 @@ spec:
             summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within a day, or has expired
             description: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until {{ $value | humanizeTimestamp }}. After that, it gets no new connections to other members, clients or Prometheus."
             runbook: docs/run/alerts.md#synodcertificateexpires
+        - alert: SynodBackupOld
+          expr: |-
+            time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 300
+            and
+            max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 0
+          labels:
+            severity: warning
+          annotations:
+            summary: The backup of cluster {{ $labels.cluster }} is old
+            description: The newest point to which cluster {{ $labels.cluster }} can be restored is {{ $value | humanizeDuration }} old. What was written since then is in no backup.
+            runbook: docs/run/alerts.md#synodbackupold
         - alert: SynodFaultsOnPurpose
           expr: max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0
           for: 5m

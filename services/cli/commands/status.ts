@@ -60,7 +60,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
   const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
-  const { canDecide } = diagnosis;
+  const { canDecide, backup = null } = diagnosis;
   const { summary } = summaryOf(diagnosis);
   const prospect = prospectOfStandbys(diagnosis);
   const standbys = prospect === 'can join' && !context.json ? waitingStandbys(members) : [];
@@ -78,14 +78,21 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const findings = diagnosis.findings.map(({ reason, severity, member }) => ({ code: reason.code, severity, member }));
   const verdict = diagnosis.verdict.reason.code;
   if (context.json)
-    context.io.out(JSON.stringify({ canDecide, summary, verdict, findings, configuration, members: rows, logs }));
+    context.io.out(
+      JSON.stringify({ canDecide, summary, verdict, findings, configuration, backup, members: rows, logs }),
+    );
   else if (!nobody) {
     const sheet = new Sheet(context.io);
     sheet.say(summary);
     sheet.say('');
     const head = ['role', 'address', 'state', 'up', 'logs', 'leads', 'on disk'];
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
-    for (const line of [...quorumLines(rows), ...configurationLines(configuration), ...faultLines(rows)])
+    for (const line of [
+      ...quorumLines(rows),
+      ...configurationLines(configuration),
+      ...backupLines(diagnosis),
+      ...faultLines(rows),
+    ])
       sheet.say(line);
     if (prospect === 'no quorum' && waitingStandbys(members).length > 0) sheet.say(STANDBY_WITHOUT_QUORUM);
     for (const { advice, command } of standbys.map((standby) => standbyAdvice(standby, options, context))) {
@@ -283,6 +290,14 @@ function configurationLines(row: ConfigurationRow | null): string[] {
   const { number, change, acceptors, members } = row;
   const rest = members === null ? '' : `; ${membersText(members)}`;
   return [`configuration ${number} (${change})  acceptors ${acceptors.join(', ')}${rest}`];
+}
+
+/** `backup  s3://bucket/prod: 1.2 GiB, up to 3s ago` */
+function backupLines({ backup, findings }: Diagnosis): string[] {
+  if (backup === undefined) return [];
+  const old = findings.filter(({ reason }) => reason.code === 'backup-old').map((finding) => lineOf(finding));
+  const { target, bytes, ageMs } = backup;
+  return [[showLine(`backup  ${target}: ${bytesText(bytes)}, up to ${ageText(ageMs)} ago`), ...old].join('; ')];
 }
 
 /** `quorums  majority: any 2 of 3`; where members were started with several, who has which. */

@@ -19,6 +19,7 @@ import type { Forgetting } from './forgetting.ts';
 import type { LearnerMetrics, ReadKind } from '../metrics.ts';
 import type { Machines } from '../serve/machines.ts';
 import type { Peers } from './peers.ts';
+import type { ReportedBackup } from '../reported-backup.ts';
 import type { Reads } from '../serve/reads.ts';
 import type { SessionTables } from '../serve/session-tables.ts';
 import type { StatusPages } from './status.ts';
@@ -38,6 +39,7 @@ export interface ServiceParts {
   readonly copies: Pick<LearnerNode, 'copies' | 'applier'>;
   readonly forgetting: Forgetting;
   readonly status: StatusPages;
+  readonly backup: ReportedBackup;
   readonly metrics: LearnerMetrics;
   /** The addresses in `--acceptors`, and what it takes to call one. */
   readonly listed: ReadonlyMap<number, string>;
@@ -53,7 +55,11 @@ export function learnerService(parts: ServiceParts): ServedService {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
   };
-  const present = memo(async () => ({ ...status.status(), activity: await metrics.activity() }));
+  const present = memo(async () => ({
+    ...status.status(),
+    backup: parts.backup.report,
+    activity: await metrics.activity(),
+  }));
   const proposer = (request: SessionsRequest, call: Call): SessionsRequest => {
     checkHeader(readHeader(request.header), expected, ['proposer'], call);
     return request;
@@ -77,6 +83,12 @@ export function learnerService(parts: ServiceParts): ServedService {
     status: (request, call) => {
       client(request, call);
       return present();
+    },
+    reportBackup: (request, call) => {
+      const { report } = client(request, call);
+      if (report === undefined) throw new SynodError('INVALID_ARGUMENT', 'the request has no report');
+      parts.backup.take(report);
+      return {};
     },
     forgetLearner: (request, call) => forgetting.forget(client(request, call)),
     reach: (request, call) => reachNewcomer(client(request, call).acceptor, parts.listed, parts.ports, call.timeoutMs),

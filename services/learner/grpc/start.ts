@@ -46,6 +46,7 @@ import { Peers } from './peers.ts';
 import { Reads } from '../serve/reads.ts';
 import { learnerService } from './service.ts';
 import { SessionTables } from '../serve/session-tables.ts';
+import { ReportedBackup } from '../reported-backup.ts';
 import { StatusPages } from './status.ts';
 import { Readiness } from '../readiness.ts';
 import { Subscriptions } from '../serve/subscriptions.ts';
@@ -110,6 +111,7 @@ class LearnerProcess implements RunningLearner {
   readonly #peers: Peers;
   readonly #subscriptions: Subscriptions;
   readonly #status: StatusPages;
+  readonly #backup: ReportedBackup;
   readonly #stores: Stores;
   readonly #readiness: Readiness;
 
@@ -160,6 +162,7 @@ class LearnerProcess implements RunningLearner {
       this.#readiness.deafness(),
     );
     this.#subscriptions = new Subscriptions(this.#node, host);
+    this.#backup = new ReportedBackup(host.clock);
     this.#status = new StatusPages({
       host,
       node: this.#node,
@@ -318,6 +321,7 @@ class LearnerProcess implements RunningLearner {
       peers: this.#peers,
       copies: this.#node,
       status: this.#status,
+      backup: this.#backup,
       metrics: this.#counts,
       requireConfirmed: () => {
         this.#readiness.requireConfirmed();
@@ -475,6 +479,7 @@ class LearnerProcess implements RunningLearner {
       disk_nearly_full: () => Number(store.isNearlyFull),
       connected_acceptors: () => bitCount(acceptors.answering),
       ...this.#stores.gauges(),
+      ...this.#backup.gauges(() => Date.now()),
     });
   }
 }

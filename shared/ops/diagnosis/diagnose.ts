@@ -1,7 +1,9 @@
 /** What is wrong with a cluster. `synodctl status`, `top` and the console only draw the result. */
+import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, failsCheck, heardBy, isSame, isUnreachable, linkOf, ofRole, processOf, whoOf } from '../member.ts';
 import type { Member, Who } from '../member.ts';
+import { backupOf, backupProblems } from './backup.ts';
 import { finding, POLICIES } from './findings.ts';
 import type { Finding, Problem, Verdict } from './findings.ts';
 import {
@@ -40,6 +42,8 @@ export interface Diagnosis {
   readonly voters: Voters;
   readonly hearings: readonly Hearing[];
   readonly logs: readonly LogHealth[];
+  /** Undefined: no learner that answers knows of one. */
+  readonly backup: BackupReport | undefined;
 }
 
 const ORDER = Object.keys(POLICIES);
@@ -54,6 +58,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ({ said }) => typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks),
   );
   const { logs, findings: ofLogs } = examineLogs(members, voters, logsMax, past);
+  const backup = backupOf(members);
   const found = [
     ...duplicates(listed),
     ...members.flatMap((member) => memberFindings(member, voters, hearings)),
@@ -61,13 +66,13 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ...linkFindings(hearings, away.map(whoOf)),
     ...otherLinkFindings(members),
     ...ofLogs,
-    ...[...clusterProblems(listed, voters)].map((problem) => finding(problem)),
+    ...[...clusterProblems(listed, voters), ...backupProblems(backup)].map((problem) => finding(problem)),
   ];
   const findings = found
     .map((each): Finding => (isEffect(each, found, members, voters) ? { ...each, severity: 'info' } : each))
     .sort((a, b) => ORDER.indexOf(a.reason.code) - ORDER.indexOf(b.reason.code));
   const severity = reason.code === 'ok' ? 'info' : canDecide === false ? 'error' : 'warning';
-  return { canDecide, verdict: { reason, severity }, findings, members, voters, hearings, logs };
+  return { canDecide, verdict: { reason, severity }, findings, members, voters, hearings, logs, backup };
 }
 
 /** A member that answers goes first. A standby under its id stands for it only if its own address is not known. */

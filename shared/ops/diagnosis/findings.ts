@@ -77,6 +77,7 @@ export type Problem =
   | { readonly code: 'proposers-partitioned' }
   | { readonly code: 'learners-partitioned' }
   | { readonly code: 'few-holders' }
+  | { readonly code: 'backup-old'; readonly minutes: number }
   | { readonly code: 'not-ready'; readonly why: string }
   | { readonly code: 'not-asked'; readonly role: RoleName }
   | { readonly code: 'learner-unlisted'; readonly learner: number; readonly why: string }
@@ -140,6 +141,7 @@ export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   'not-ready': { severity: 'warning', isInSummary: true },
   'leader-lost': { severity: 'error', graceMs: 1.5 * tickMs },
   'not-elected': { severity: 'error', graceMs: 1.5 * tickMs },
+  'backup-old': { severity: 'warning' },
   'lacks-quorum': { severity: 'info', isInSummary: true },
   'proposers-partitioned': { severity: 'info', isInSummary: true },
   'learners-partitioned': { severity: 'info', isInSummary: true },

@@ -420,6 +420,14 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       '它们不会丢弃新的投票，日志也无法结束。请启动缺少的学习者。',
     ],
   }),
+  'backup-old': ({ minutes }) => ({
+    en: [
+      'backup is old',
+      `the backup lacks the last ${minutes} minutes`,
+      'Check that synod backup runs, and read its log.',
+    ],
+    zh: ['备份过旧', `备份缺少最近 ${minutes} 分钟的数据`, '请检查备份进程是否在运行，并查看其日志。'],
+  }),
   'not-ready': (_, who) => ({ en: ['not ready', `${who.en} is not ready`], zh: ['未就绪', `${who.zh} 未就绪`] }),
   'not-asked': ({ role }) => ({
     en: [

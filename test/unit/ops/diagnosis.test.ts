@@ -667,3 +667,20 @@ test.each<[string, World, string, string | undefined]>([
   const diagnosis = diagnose({ members });
   expect([summaryOf(diagnosis).code, prospectOfStandbys(diagnosis)]).toEqual([code, prospect]);
 });
+
+test.each([
+  [[undefined, undefined], undefined, []],
+  [[3_600_000, 2_000], 2_000, []],
+  [[undefined, 420_000], 420_000, ['backup-old']],
+])('learners that know a backup of the ages %j: it is %j ms old, with the findings %j', (ages, ageMs, codes) => {
+  const members = cluster({});
+  for (const { id, said } of members) {
+    const age = ages[id - 1];
+    if (typeof said !== 'string' && said.role === 'learner' && age !== undefined)
+      said.status.backup = { target: '/backup', ageMs: age, bytes: 1, spans: [] };
+  }
+  const { backup, findings } = diagnose({ members });
+  const found = findings.map(({ reason }) => reason.code).filter((code) => code.startsWith('backup'));
+  // It is no reason to doubt the cluster.
+  expect([backup?.ageMs, found, codesOf(members)]).toEqual([ageMs, codes, ['ok']]);
+});

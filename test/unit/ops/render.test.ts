@@ -66,6 +66,7 @@ const EXAMPLES: { readonly [R in Reason as R['code']]: Omit<R, 'code'> } = {
   'learner-unlisted': { learner: 3, why },
   'peers-unheard': { peers },
   'journal-filling': {},
+  'backup-old': { minutes: 7 },
   'versions-differ': { versions: ['1', '2'] },
 };
 

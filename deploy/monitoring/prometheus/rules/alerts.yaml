@@ -540,6 +540,21 @@ groups:
             {{ $value | humanizeTimestamp }}. After that, it gets no new connections to other members, clients or Prometheus.
           runbook: docs/run/alerts.md#synodcertificateexpires
 
+      # The metric is 0 until a backup has reported to a learner. So this looks at the last day, or it would end when learners restart.
+      - alert: SynodBackupOld
+        expr: |-
+          time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 300
+          and
+          max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of cluster {{ $labels.cluster }} is old
+          description: >-
+            The newest point to which cluster {{ $labels.cluster }} can be restored is {{ $value | humanizeDuration }} old.
+            What was written since then is in no backup.
+          runbook: docs/run/alerts.md#synodbackupold
+
       - alert: SynodFaultsOnPurpose
         expr: |-
           max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0

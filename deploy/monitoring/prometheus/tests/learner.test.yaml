@@ -216,3 +216,29 @@ tests:
               description: 'At learner 1 of cluster hurt, large logs wait for space, and a write to a store raises the alarm NOSPACE.'
               runbook: 'docs/run/alerts.md#synodlearnerdisknearlyfull'
               summary: 'The disk of learner 1 of cluster hurt is nearly full'
+  # SynodBackupOld: a backup that stops after a minute, and a learner that forgets it in a restart. One learner that hears of it is
+  # enough, and a cluster may have none.
+  - interval: 15s
+    input_series:
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
+        values: '0+15x4 60+0x20 0+0x40'
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="calm",role="learner",id="1"}'
+        values: '0+15x60'
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="calm",role="learner",id="2"}'
+        values: '15+0x60'
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="without",role="learner",id="1"}'
+        values: '0+0x60'
+    alert_rule_test:
+      - eval_time: 5m45s
+        alertname: SynodBackupOld
+        exp_alerts: []
+      - eval_time: 11m
+        alertname: SynodBackupOld
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              cluster: hurt
+            exp_annotations:
+              description: 'The newest point to which cluster hurt can be restored is 10m 0s old. What was written since then is in no backup.'
+              runbook: 'docs/run/alerts.md#synodbackupold'
+              summary: 'The backup of cluster hurt is old'

@@ -15,6 +15,7 @@ import type {
 import { Activity, Header, Link, Process, Queue, Remembered } from "./common.ts";
 import { ConfigurationMember } from "./configuration.ts";
 import {
+  BackupReport,
   CatchUpBatch,
   CatchUpEnd,
   CatchUpHeader,
@@ -181,6 +182,16 @@ export interface LearnerServiceStatusResponse {
   lacksProposer: boolean;
   /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. */
   unappliedLogs: number;
+  /** Absent: no backup has been reported to this learner since its start. */
+  backup?: BackupReport | undefined;
+}
+
+export interface ReportBackupRequest {
+  header: Header | undefined;
+  report: BackupReport | undefined;
+}
+
+export interface ReportBackupResponse {
 }
 
 /** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
@@ -1227,6 +1238,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     stalled: [],
     lacksProposer: false,
     unappliedLogs: 0,
+    backup: undefined,
   };
 }
 
@@ -1291,6 +1303,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     if (message.unappliedLogs !== 0) {
       writer.uint32(168).uint64(message.unappliedLogs);
+    }
+    if (message.backup !== undefined) {
+      BackupReport.encode(message.backup, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -1468,6 +1483,106 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             message.unappliedLogs = longToNumber(reader.uint64());
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.backup = BackupReport.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReportBackupRequest(): ReportBackupRequest {
+  return { header: undefined, report: undefined };
+}
+
+export const ReportBackupRequest: MessageFns<ReportBackupRequest> = {
+  encode(message: ReportBackupRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.report !== undefined) {
+      BackupReport.encode(message.report, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportBackupRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportBackupRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.report = BackupReport.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReportBackupResponse(): ReportBackupResponse {
+  return {};
+}
+
+export const ReportBackupResponse: MessageFns<ReportBackupResponse> = {
+  encode(_: ReportBackupResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportBackupResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportBackupResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2601,6 +2716,17 @@ export const LearnerServiceService = {
       Buffer.from(ForgetLearnerResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ForgetLearnerResponse => ForgetLearnerResponse.decode(value),
   },
+  /** From `synod backup`: how far its backup reaches. The learner passes that on in its status and metrics, until it restarts. */
+  reportBackup: {
+    path: "/synod.v1.LearnerService/ReportBackup" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReportBackupRequest): Buffer => Buffer.from(ReportBackupRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReportBackupRequest => ReportBackupRequest.decode(value),
+    responseSerialize: (value: ReportBackupResponse): Buffer =>
+      Buffer.from(ReportBackupResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReportBackupResponse => ReportBackupResponse.decode(value),
+  },
   /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
   reach: {
     path: "/synod.v1.LearnerService/Reach" as const,
@@ -2667,6 +2793,8 @@ export interface LearnerServiceServer extends UntypedServiceImplementation {
   status: handleUnaryCall<LearnerServiceStatusRequest, LearnerServiceStatusResponse>;
   /** Stops counting another learner's disk as a holder of values, at all acceptors. */
   forgetLearner: handleUnaryCall<ForgetLearnerRequest, ForgetLearnerResponse>;
+  /** From `synod backup`: how far its backup reaches. The learner passes that on in its status and metrics, until it restarts. */
+  reportBackup: handleUnaryCall<ReportBackupRequest, ReportBackupResponse>;
   /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
   reach: handleUnaryCall<LearnerServiceReachRequest, LearnerServiceReachResponse>;
   /** The session table of a log, for its leader. */
