@@ -2,6 +2,7 @@
 #
 #   deploy/compose/up.sh                                                  # starts all, and prints how to connect
 #   docker compose --file deploy/compose/compose.yaml run --rm ctl propose hello
+#   docker compose --file deploy/compose/compose.yaml up --detach backup  # keeps a backup, in a volume or at $SYNOD_TO
 #   docker compose --file deploy/compose/compose.yaml down                # with --volumes: and forget the cluster and its keys
 #
 # Ports are those of npm start, on this machine alone. Grafana is at http://127.0.0.1:3000.
@@ -196,6 +197,24 @@ services:
     volumes:
       - { <<: *own, volume: { subpath: cluster/operator, nocopy: true } }
 
+  # In the volume `backup`, it helps against mistakes, and not against a lost machine or `down --volumes`. For S3, export SYNOD_TO and
+  # the variables below. To encrypt, mount a key and set SYNOD_KEY_FILE.
+  backup:
+    <<: *member
+    profiles: [backup]
+    command: [backup]
+    environment:
+      <<: *node
+      SYNOD_TO: ${SYNOD_TO:-/data/backup}
+      AWS_ENDPOINT_URL:
+      AWS_REGION:
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      AWS_SESSION_TOKEN:
+    volumes:
+      - { <<: *own, volume: { subpath: cluster/operator, nocopy: true } }
+      - backup:/data
+
   console:
     <<: *member
     command: [console]
@@ -267,5 +286,6 @@ volumes:
   learner-1:
   learner-2:
   learner-3:
+  backup:
   prometheus:
   grafana:

@@ -30,6 +30,7 @@ const ENDS: Readonly<Record<string, End>> = {
   prometheus: other('monitoring', { 'app.kubernetes.io/name': 'prometheus' }),
   init: other('synod', { 'app.kubernetes.io/name': 'synod-init' }),
   synodctl: other('synod', { 'app.kubernetes.io/name': 'synod-ctl' }),
+  backup: other('synod', { 'app.kubernetes.io/name': 'synod-backup' }),
   scaler: other('synod', { 'app.kubernetes.io/name': 'synod-scaler' }),
 };
 
@@ -49,7 +50,12 @@ const CLIENTS = ['client of another namespace', 'client of this namespace'].flat
   ['proposer', 'learner'].map((to) => `${from} → ${to}`),
 );
 
-const OPERATORS = [...ROLES.map((role) => `synodctl → ${role}`), 'scaler → acceptor', 'init → acceptor'];
+const OPERATORS = [
+  ...ROLES.map((role) => `synodctl → ${role}`),
+  'scaler → acceptor',
+  'init → acceptor',
+  'backup → learner',
+];
 
 describe.each(['kind', 'production'] as const)('network policies of %s', (name) => {
   const policies = policiesOf(objectsOf(name));

@@ -1387,6 +1387,51 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
+  name: backup-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 7301
+          protocol: TCP
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: learner
+              app.kubernetes.io/name: synod
+    - ports:
+        - port: 443
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-backup
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: backup-ingress
+  namespace: synod
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod-backup
+      ports:
+        - port: 7301
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: learner
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
   name: client-egress
   namespace: synod
 spec:

@@ -11,6 +11,7 @@ resources:
   - acceptor-to-acceptor.yaml
   - acceptor-to-learner.yaml
   - acceptor-to-proposer.yaml
+  - backup.yaml
   - client-egress.yaml
   - client-to-learner.yaml
   - client-to-proposer.yaml

@@ -17,6 +17,8 @@ components:
   - ../../components/scaler
   # The console, read-only. It needs a Secret (docs/run/console.md):
   # - ../../components/console
+  # A backup in S3. It needs the Secrets that its kustomization.yaml names:
+  # - ../../components/backup
   # Where the Prometheus operator runs:
   # - ../../components/monitoring
   # To have cert-manager make the certificates:
@@ -57,10 +59,10 @@ patches:
       - op: replace
         path: /spec/maxUnavailable
         value: 2
-  # Otherwise Synod's own pods could preempt the scaler, the console and synodctl.
+  # Otherwise Synod's own pods could preempt the scaler, the console, the backup and synodctl.
   - target:
       kind: Deployment
-      name: synod-scaler|synod-console|synod-ctl
+      name: synod-scaler|synod-console|synod-backup|synod-ctl
     patch: |-
       - op: add
         path: /spec/template/spec/priorityClassName
