@@ -1,4 +1,5 @@
 /** A running store as records, all of one revision, for `import`. */
+import { hasReason } from '../../../shared/base/errors.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
@@ -31,7 +32,20 @@ export async function originOf(client: StoreClient): Promise<Origin> {
   const request = RangeRequest.fromPartial({ ...ALL_KEYS, countOnly: true });
   const { count, header } = await client.call(KVService.range, request, AGAIN);
   const { revision = 0n, clusterId: store = 0n } = header ?? {};
-  return { store, keys: Number(count), revision, auth: (await authStatusOf(client))?.enabled ?? false };
+  return { store, keys: Number(count), revision, auth: await hasLogin(client) };
+}
+
+async function hasLogin(client: StoreClient): Promise<boolean> {
+  const status = await authStatusOf(client);
+  if (status !== undefined) return status.enabled;
+  // etcd 3.4 tells it only by how it refuses a login. No user has an empty name.
+  try {
+    await client.call(AuthService.authenticate, { name: '', password: '' }, AGAIN);
+  } catch (error) {
+    if (hasReason(error, 'auth-disabled')) return false;
+    if (!hasReason(error, 'auth-failed')) throw error;
+  }
+  return true;
 }
 
 /** Which store this is, and how far it has come. It reads no key: an operator may install into a store that it may not read. */
