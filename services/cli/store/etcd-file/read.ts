@@ -103,8 +103,10 @@ class Database {
     for (const entry of this.#entries(BUCKET.roles)) yield { $case: 'role', value: this.#decode(Role, entry) };
     for (const entry of this.#entries(BUCKET.users)) {
       const user = this.#decode(User, entry);
-      // A user without a hash is named by the install, and root is asked for.
-      const password = isUsableBcrypt(decodeText(user.password)) ? user.password : NOTHING;
+      // etcd checks no hash of a user with `noPassword`, but a learner would.
+      const isChecked = user.options?.noPassword !== true && isUsableBcrypt(decodeText(user.password));
+      // Any other user without a hash is named by the install, and root is asked for.
+      const password = isChecked ? user.password : NOTHING;
       yield { $case: 'user', value: { ...user, password } };
     }
   }
