@@ -1,5 +1,7 @@
 /** The records of a state as a snapshot of etcd. */
+import { idKey } from '../../../../shared/base/id-key.ts';
 import { decodeText } from '../../../../shared/base/text.ts';
+import { nameOf } from '../../../../shared/client/store/keys.ts';
 import { firstRevisionAfter } from '../../../../shared/kv/first-revision.ts';
 import { BCRYPT_COST, bcryptCostOf } from '../../../../shared/kv/passwords.ts';
 import { ROOT } from '../../../../shared/kv/rights.ts';
@@ -41,10 +43,10 @@ export async function withEtcdFile<T>(
   try {
     for await (const record of records) {
       // All users are known by now, and nobody should be asked only after the long part.
-      if (record.$case === 'key' && !state.hasKeys) await state.settleRoot();
+      if (record.$case === 'key' && !state.isRootSettled) await state.settleRoot();
       state.add(record);
     }
-    if (!state.hasKeys) await state.settleRoot();
+    if (!state.isRootSettled) await state.settleRoot();
     return await use(bboltFile(state.buckets()), state.facts());
   } finally {
     state.close();
@@ -52,9 +54,11 @@ export async function withEtcdFile<T>(
 }
 
 class State {
+  isRootSettled = false;
   readonly #options: EtcdFileOptions;
   readonly #sorters: Readonly<Record<'keys' | 'leases' | 'roles' | 'users', Sorter>>;
   readonly #withoutPassword: string[] = [];
+  readonly #leases = new Set<string>();
   #origin: SnapshotOrigin = { revision: 0n, auth: false };
   #root: User | undefined;
   #keys = 0;
@@ -65,10 +69,6 @@ class State {
     this.#sorters = { keys: sorter(), leases: sorter(), roles: sorter(), users: sorter() };
   }
 
-  get hasKeys(): boolean {
-    return this.#keys > 0;
-  }
-
   add({ $case, value }: Recorded): void {
     const { keys, leases, roles } = this.#sorters;
     switch ($case) {
@@ -76,22 +76,26 @@ class State {
         this.#origin = value;
         return;
       case 'lease':
+        this.#leases.add(idKey(value.id));
         // It begins its time anew, as after an install.
-        return leases.add(latin1(numberBytes(value.id)), SnapshotLease.encode({ ...value, ttl: 0n }).finish());
+        return leases.add(nameOf(numberBytes(value.id)), SnapshotLease.encode({ ...value, ttl: 0n }).finish());
       case 'role':
-        return roles.add(latin1(value.name), Role.encode(value).finish());
+        return roles.add(nameOf(value.name), Role.encode(value).finish());
       case 'user':
         if (decodeText(value.name) === ROOT) this.#root = value;
         else this.#addUser(value);
         return;
       case 'key':
+        // Its lease has ended, and the store was about to delete it. etcd would keep it for ever.
+        if (value.lease !== 0n && !this.#leases.has(idKey(value.lease))) return;
         // Keys may share a revision. Nobody can watch it any more, so their order in it does not matter.
-        return keys.add(latin1(revisionBytes(value.modRevision, this.#keys++)), KeyValue.encode(value).finish());
+        return keys.add(nameOf(revisionBytes(value.modRevision, this.#keys++)), KeyValue.encode(value).finish());
     }
   }
 
   /** With login on, an etcd whose root cannot log in could never be managed. */
   async settleRoot(): Promise<void> {
+    this.isRootSettled = true;
     const root = this.#root;
     const isLockedOut = this.#origin.auth && (root === undefined || needsPassword(root));
     const password = this.#options.rootPassword ?? (isLockedOut ? await this.#options.askPassword() : undefined);
@@ -145,15 +149,11 @@ class State {
       roles: user.roles.toSorted(byBytes),
       options: { noPassword: user.options?.noPassword === true },
     });
-    this.#sorters.users.add(latin1(user.name), bytes.finish());
+    this.#sorters.users.add(nameOf(user.name), bytes.finish());
   }
 }
 
 /** etcd checks no hash but bcrypt's. */
 function needsPassword({ password, options }: User): boolean {
   return options?.noPassword !== true && bcryptCostOf(decodeText(password)) === undefined;
-}
-
-function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('latin1');
 }
