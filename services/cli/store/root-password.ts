@@ -21,7 +21,8 @@ export async function givenPassword(file: string | undefined, io: Io): Promise<s
 
 /** Asks at the terminal. A password with which this command logs in as root is the default, so scripts that give one need nothing more. */
 export async function askPassword(io: Io, logins: readonly StorePlace['user'][]): Promise<string> {
-  const known = logins.find((login) => login?.name === ROOT)?.password;
+  // Older versions of etcd and Synod took longer passwords than can be hashed now.
+  const known = logins.find((login) => login?.name === ROOT && isShort(login.password))?.password;
   if (io.askSecret === undefined) {
     if (known !== undefined) return known;
     throw new UsageError(`${WHY}: give a new one for root with --root-password-file FILE, or - for standard input`);
@@ -35,8 +36,12 @@ export async function askPassword(io: Io, logins: readonly StorePlace['user'][])
   return typed;
 }
 
+function isShort(password: string): boolean {
+  return Buffer.byteLength(password) <= PASSWORD_BYTES_MAX;
+}
+
 function checked(password: string): string {
-  if (password === '' || Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\r\n]/.test(password))
+  if (password === '' || !isShort(password) || /[\r\n]/.test(password))
     throw new UsageError(`the password of root must be one line of 1 to ${String(PASSWORD_BYTES_MAX)} bytes`);
   return password;
 }
