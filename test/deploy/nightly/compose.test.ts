@@ -73,7 +73,7 @@ describe('compose.yaml', () => {
       Object.keys(compose.services)
         .filter((name) => !/-\d$/.test(name))
         .join(' '),
-    ).toBe('keys init ctl console prometheus grafana');
+    ).toBe('keys init ctl backup console prometheus grafana');
     for (const { service } of members) expect(service.image).toBe(`synod:${version}`);
   });
 
