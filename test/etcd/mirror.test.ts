@@ -11,6 +11,7 @@ import { pipeline } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Installer } from '../../services/cli/store/installer.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
+import { endedWatchError } from '../../shared/client/store/errors.ts';
 import { isSwept } from '../../shared/kv/compaction.ts';
 import { stagedBytes } from '../../shared/kv/install.ts';
 import { AuthService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -111,6 +112,24 @@ test('after a broken connection it goes on where it was', async () => {
   expect(await running.switch()).toBe(0);
   expect(await allOf(store)).toEqual(await allOf(source));
   expect(running.said.filter((line) => line.startsWith('copying'))).toHaveLength(1);
+});
+
+test('a watch that is denied is tried once more, since etcd 3.4 says so of a token that has ended', async () => {
+  const running = await follow();
+  const denied = endedWatchError('rpc error: code = PermissionDenied desc = etcdserver: permission denied');
+  const heard = jest.spyOn(StoreClient.prototype, 'heard');
+  let denials = 1;
+  heard.mockImplementation((_connection, answer) => {
+    if ((answer as { created?: boolean }).created === true && denials-- > 0) throw denied;
+  });
+  cut();
+  await kv(source, 'put', 'a', '1');
+  isCut = false;
+  await until(() => staged() === 2);
+  denials = 2;
+  cut();
+  isCut = false;
+  expect([await running.code(), running.said.at(-1)]).toEqual([1, expect.stringContaining('permission denied')]);
 });
 
 test('if the source has compacted what it missed, it says so and begins again', async () => {

@@ -1,4 +1,5 @@
 /** What has happened at a source since a revision, with nothing left out. */
+import { hasReason } from '../../../shared/base/errors.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
@@ -6,7 +7,7 @@ import { ALL_KEYS } from '../../../shared/client/store/keys.ts';
 import { followRevisions } from '../../../shared/client/store/watching.ts';
 import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { leaseIdsOf } from '../store/source.ts';
+import { leaseIdsOf, revisionOf } from '../store/source.ts';
 
 export interface Stretch {
   readonly after: bigint;
@@ -17,7 +18,26 @@ export interface Stretch {
 }
 
 /** In lists of whole revisions. Throws a CompactedError if the source no longer tells all of them. */
-export async function* changesOf(
+export async function* changesOf(source: StoreClient, stretch: Stretch): AsyncGenerator<Event[], void, undefined> {
+  let { after } = stretch;
+  for (let mayBeToken = true; ; mayBeToken = false)
+    try {
+      for await (const events of watched(source, { ...stretch, after })) {
+        const last = events.at(-1);
+        if (last !== undefined) after = revisionIn(last);
+        // A watch that is refused gives no list at all.
+        mayBeToken = true;
+        yield events;
+      }
+      return;
+    } catch (error) {
+      if (!mayBeToken || !hasReason(error, 'permission-denied')) throw error;
+      // That is what etcd 3.4 says to a watch whose token has ended. A read hears the true cause, and logs in again.
+      await revisionOf(source);
+    }
+}
+
+async function* watched(
   source: StoreClient,
   { after, upTo, ...options }: Stretch,
 ): AsyncGenerator<Event[], void, undefined> {
