@@ -1,7 +1,6 @@
 /** The commands that read a backup, as `synodctl --help` shows them. */
 import type { Command } from 'commander';
 import { START } from '../../shared/client/local-ports.ts';
-import type { BackupOptions } from './commands/backup.ts';
 import type { Io } from './io.ts';
 import { givenTo } from './program-store.ts';
 import type { Add } from './program-store.ts';
@@ -26,7 +25,7 @@ export function backupCommands(
       .action(async (where: string, _options: unknown, self: Command) => {
         // They use LMDB, which takes a while to load.
         const commands = await import('./commands/backup.ts');
-        done(await commands[name](where, givenTo(self) as BackupOptions, io));
+        done(await commands[name](where, givenTo(self), io));
       });
   command(
     'listBackup',

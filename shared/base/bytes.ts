@@ -108,7 +108,7 @@ export function numberAt(bytes: Uint8Array, at: number): number {
 /** FNV-1a, as a signed number of 32 bits. Checksums on disk begin with it, so it must not change. */
 export function fnv1a(bytes: Uint8Array): number {
   let hash = 0x811c9dc5 | 0;
-  for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
+  for (let at = 0, end = bytes.length; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
   return hash;
 }
 

@@ -1,6 +1,6 @@
 /** Host names for the channels of grpc-js. Its own resolver starts a lookup for each channel, and drops the answer with the channel. */
 import { isIP } from 'node:net';
-import { Metadata, experimental } from '@grpc/grpc-js';
+import { Metadata, experimental, status } from '@grpc/grpc-js';
 import { FAILED } from './call-error.ts';
 import { lookUp } from './names.ts';
 
@@ -65,10 +65,10 @@ class NameResolver implements experimental.Resolver {
       const isFound = addresses.length > 0;
       this.#notBefore = began + (isFound ? PAUSE_MS_MAX : Math.min(PAUSE_MS_MIN * 2 ** this.#failures, PAUSE_MS_MAX));
       this.#failures = isFound ? 0 : this.#failures + 1;
-      const { code, details } = FAILED.name(this.#address);
+      const { details } = FAILED.name(this.#address);
       const result = isFound
         ? experimental.statusOrFromValue(addresses.map(({ address }) => ({ addresses: [{ host: address, port }] })))
-        : experimental.statusOrFromError<never>({ code, details, metadata: new Metadata() });
+        : experimental.statusOrFromError<never>({ code: status.UNAVAILABLE, details, metadata: new Metadata() });
       this.#listener(result, {}, null, '');
     });
   }

@@ -78,7 +78,7 @@ async function measurePuts(side: Started, folder: string, options: Options, say:
         followerUs: (after.own - before.own) / puts,
       };
     };
-    const faults = await storeLoad(store, PUT, IN_FLIGHT, { answered: () => void answers++, hold });
+    const faults = await storeLoad(store, PUT, IN_FLIGHT, { answered: () => answers++, hold });
     if (faults.length > 0) throw new SynodError('DATA_LOSS', faults.join('; '));
     return result;
   };

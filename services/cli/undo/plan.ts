@@ -49,7 +49,7 @@ async function* differencesOf(
   pasts: Keys,
   presents: AsyncIterable<KeyValue>,
 ): AsyncGenerator<Difference, void, undefined> {
-  const rest: AsyncIterator<KeyValue, undefined> = presents[Symbol.asyncIterator]();
+  const rest = presents[Symbol.asyncIterator]() as AsyncIterator<KeyValue, undefined>;
   let present = (await rest.next()).value;
   for await (const past of pasts) {
     for (; present !== undefined && compareBytes(present.key, past.key) < 0; present = (await rest.next()).value)

@@ -239,7 +239,10 @@ export class Phase2 {
     }
     const head = answers?.shift() ?? this.#chosenIn(first);
     proposal.due = answers === undefined || answers.length === 0 ? head : { ...head, rest: answers };
-    if (sent.length === 0) return void this.#answerKnown(proposal, lastKnown);
+    if (sent.length === 0) {
+      this.#answerKnown(proposal, lastKnown);
+      return;
+    }
     const isWhole = sent.length === proposal.entries.count;
     sentIn(proposal, isWhole ? first : -1);
     if (proposal.progress) this.#watched.sent(proposal, first);

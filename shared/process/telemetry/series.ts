@@ -44,8 +44,8 @@ export class Series {
   cellOf(labels: Values): Cell {
     const names = this.#names;
     let branch = this.#root;
-    for (let at = 0; at < names.length; at++) {
-      const value = labels[names[at] as string];
+    for (const name of names) {
+      const value = labels[name];
       let next = branch.below.get(value);
       if (next === undefined) branch.below.set(value, (next = { below: new Map(), cell: undefined }));
       branch = next;

@@ -107,7 +107,10 @@ export class Channel {
     const onMessage = (answer: Res): void => {
       if (!answers.push(answer)) call.pause();
     };
-    const onEnd = (error: SynodError | undefined): void => void (error ? answers.destroy(error) : answers.push(null));
+    const onEnd = (error: SynodError | undefined): void => {
+      if (error === undefined) answers.push(null);
+      else answers.destroy(error);
+    };
     const call: Outgoing<Req, Res> = this.bidi(method, { onMessage, onEnd }, tuning);
     call.send(request);
     call.end();

@@ -32,6 +32,10 @@ export class Input {
     });
   }
 
+  get #isWaiting(): boolean {
+    return this.#state === 'waiting';
+  }
+
   /** Pauses the socket, or lets it go on. */
   steer(): void {
     if (this.#state === 'reading') return;
@@ -48,7 +52,8 @@ export class Input {
       this.#ports.schedule(this.#step, bytes.length <= SHORT_BYTES);
       if (this.#chunk === bytes) this.#chunk = Buffer.from(bytes);
     }
-    if (this.#state === 'waiting') this.#socket.pause();
+    // The step may have run meanwhile.
+    if (this.#isWaiting) this.#socket.pause();
   };
 
   readonly #step = (): void => {

@@ -55,7 +55,8 @@ export class Output {
   /** A frame with a few bytes of payload. */
   frame(type: number, flags: number, stream: number, payload: readonly number[] | Buffer): void {
     const buffer = this.#begin(payload.length, type, flags, stream);
-    for (let i = 0; i < payload.length; i++) buffer[this.#at++] = payload[i] as number;
+    buffer.set(payload, this.#at);
+    this.#at += payload.length;
   }
 
   /** A header block, in as many frames as it needs. */

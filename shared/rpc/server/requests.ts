@@ -85,7 +85,13 @@ export class Requests {
   #owedBytes = 0;
   /** Calls that ended here before their callers had sent everything: their frames may still come. */
   readonly #early: RecentStreams;
-  readonly #httpRoute: Route = { kind: 'stream', open: (call) => this.#hub.openHttp(call as Call) };
+  readonly #httpRoute: Route = {
+    kind: 'stream',
+    open: (call) => {
+      if (!(call instanceof Call)) throw new TypeError('this route was given a call of another server');
+      return this.#hub.openHttp(call);
+    },
+  };
 
   constructor(ports: RequestPorts) {
     this.#ports = ports;
