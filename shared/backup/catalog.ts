@@ -66,6 +66,7 @@ export const AWAY_MS = 60_000;
 const SEGMENT = /^(\d{12})-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)(?:\.(\d{12}))?\.(segment|gap)$/;
 const GAP = 'the follower was away, and the learners had dropped the entries of that time';
 const AWAY = 'the follower was away. It has fetched the entries since, but only --revision finds a point among them';
+const SET_BACK = "nothing is missing, but the follower's clock was set back";
 
 export function segmentName({ number, time, isGap, completes }: Omit<Segment, 'name' | 'bytes'>): string {
   const stamp = new Date(time).toISOString().replaceAll(/[-:]/g, '');
@@ -149,8 +150,9 @@ export function spansOf({ chains }: Catalog): Span[] {
   for (const chain of chains)
     for (const [at, point] of pointsOf(chain).entries()) {
       const span = spans.at(-1);
-      if (span !== undefined && at > 0 && point.time - span.to.time <= AWAY_MS) span.to = point;
-      else spans.push({ from: point, to: point, cause: at > 0 ? AWAY : chain.cause });
+      const step = point.time - (span?.to.time ?? 0);
+      if (span !== undefined && at > 0 && step >= 0 && step <= AWAY_MS) span.to = point;
+      else spans.push({ from: point, to: point, cause: at === 0 ? chain.cause : step < 0 ? SET_BACK : AWAY });
     }
   return spans;
 }

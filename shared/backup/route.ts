@@ -41,7 +41,12 @@ function newestPoint(catalog: Catalog): Segment {
 
 function pointAt(catalog: Catalog, time: number): Segment {
   const spans = spansOf(catalog);
-  const span = spans.findLast(({ from, to }) => from.time <= time && time <= to.time);
+  const [span, other] = spans.filter(({ from, to }) => from.time <= time && time <= to.time);
+  if (other !== undefined)
+    throw new SynodError(
+      'OUT_OF_RANGE',
+      `${isoTime(time)} cannot be restored: the follower's clock was set back, and showed that time twice. Give a revision, or a time that is in only one span of synodctl backup list`,
+    );
   if (span === undefined) {
     const next = spans.findIndex(({ from }) => from.time > time);
     const why = next === 0 ? 'the backup begins later' : (spans[next]?.cause ?? 'the backup ends earlier');

@@ -118,6 +118,17 @@ describe('points', () => {
     );
   });
 
+  test('a clock that is set back hides no point, and a time that it showed twice is refused', async () => {
+    const [b = 0, c = 0, d = 0] = await write('b', 'c', 'd');
+    cluster.now = b;
+    await write('e');
+    await expect(keysAt({ time: c })).rejects.toThrow('showed that time twice');
+    cluster.now = BEGIN - 3_600_000;
+    const [f = 0] = await write('f');
+    expect([await keysAt({ time: b }), await keysAt({ time: d })]).toEqual(['a b', 'a b c d']);
+    expect(await keysAt({ time: f })).toBe('a b c d e f');
+  });
+
   test('a store is found by the name that it had, also if it is in no snapshot', async () => {
     cluster.execute('stores', { create: 'orders' });
     cluster.command({ requests: [putOf('x'), putOf('y')] }, storeLog(2));
