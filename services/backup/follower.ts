@@ -10,7 +10,7 @@ import { sleep } from '../../shared/base/retry.ts';
 import { segmentName } from '../../shared/backup/catalog.ts';
 import { isLost, writeFile } from '../../shared/backup/file.ts';
 import type { Frame } from '../../shared/backup/file.ts';
-import { LABEL, readLabel, writeLabel } from '../../shared/backup/label.ts';
+import { LABEL, readLabel } from '../../shared/backup/label.ts';
 import type { Target } from '../../shared/backup/target.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import { newId } from '../../shared/process/clock.ts';
@@ -157,10 +157,9 @@ export class Follower {
 
   async #takeTarget(cluster: string): Promise<void> {
     const { target, log } = this.#ports;
-    const { first, position } = await resume(target, cluster, (what) => {
+    const position = await resume(target, { cluster, writer: this.#writer }, (what) => {
       log.warn({ what }, 'a file of the backup is lost');
     });
-    await writeLabel(target, { cluster, writer: this.#writer, first });
     this.#position = position;
     this.#cluster = cluster;
     log.info({ cluster, to: target.where, segment: position.number }, 'following');

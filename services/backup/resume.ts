@@ -4,6 +4,8 @@ import { pointsOf, readCatalog } from '../../shared/backup/catalog.ts';
 import type { Catalog, Chain, Segment } from '../../shared/backup/catalog.ts';
 import { isLost, readIndex } from '../../shared/backup/file.ts';
 import type { ByLog } from '../../shared/backup/file.ts';
+import { readLabel, writeLabel } from '../../shared/backup/label.ts';
+import type { Label } from '../../shared/backup/label.ts';
 import type { Target } from '../../shared/backup/target.ts';
 
 /** What a backup has so far. */
@@ -21,21 +23,25 @@ export interface Position {
 /** To fetch a file takes about as long as to replay so many bytes. */
 export const FILE_WEIGHT = 64 * 1024;
 
-/** Throws FAILED_PRECONDITION if the target has the backup of another cluster. `onLost` hears of files that are damaged. */
+/**
+ * Makes the target this writer's. Throws FAILED_PRECONDITION if it has the backup of another cluster. `onLost` hears of
+ * files that are damaged.
+ */
 export async function resume(
   target: Target,
-  cluster: string,
+  { cluster, writer }: Omit<Label, 'first'>,
   onLost: (what: string) => void,
-): Promise<{ readonly first: number; readonly position: Position }> {
-  const catalog = await readCatalog(target).catch((error: unknown) => {
-    if (!(error instanceof SynodError) || error.code !== 'NOT_FOUND') throw error;
-    return { target, cluster, first: 1, chains: [], missing: [] } satisfies Catalog;
-  });
-  if (catalog.cluster !== cluster)
+): Promise<Position> {
+  const found = await ownerOf(target);
+  if (found !== undefined && found.cluster !== cluster)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${target.where} holds the backup of cluster ${catalog.cluster}, and this is cluster ${cluster}. Give each cluster a place of its own, also one that was restored from here`,
+      `${target.where} holds the backup of cluster ${found.cluster}, and this is cluster ${cluster}. Give each cluster a place of its own, also one that was restored from here`,
     );
+  // Before the list, which may take a minute. A follower that went on meanwhile would write points with higher numbers,
+  // and earlier times, than the next one of this follower.
+  await writeLabel(target, { cluster, writer, first: found?.first ?? 1 });
+  const catalog = await readCatalog(target);
   for (const what of catalog.missing) onLost(what);
   const { first } = catalog;
   const chain: Chain | undefined = catalog.chains.at(-1);
@@ -48,13 +54,25 @@ export async function resume(
   const last = ends === undefined ? undefined : chain?.bases.at(-1);
   const since = segments.filter(({ number }) => number > (last?.number ?? 0));
   const weight = since.reduce((sum, { bytes }) => sum + bytes + FILE_WEIGHT, 0);
-  const position = {
+  return {
     number: segments.at(-1)?.number ?? first - 1,
     ends,
     base: last && { time: last.point.time, bytes: last.bytes, weight },
     restorableAt: catalog.chains.flatMap(pointsOf).at(-1)?.time,
   };
-  return { first, position };
+}
+
+/** Undefined if there is no backup. */
+async function ownerOf(target: Target): Promise<Omit<Label, 'writer'> | undefined> {
+  try {
+    return await readLabel(target).catch((error: unknown) => {
+      if (!isLost(error)) throw error;
+      return readCatalog(target);
+    });
+  } catch (error) {
+    if (error instanceof SynodError && error.code === 'NOT_FOUND') return undefined;
+    throw error;
+  }
 }
 
 async function endsAfter(catalog: Catalog, segments: readonly Segment[]): Promise<Map<string, number> | undefined> {

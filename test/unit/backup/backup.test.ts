@@ -244,6 +244,16 @@ describe('the follower', () => {
     expect(readFileSync(join(folder, 'backup.json'))).toEqual(label);
   });
 
+  test('stops the one before it first, and only then looks where the backup ends', async () => {
+    const list: Target['list'] = async () => {
+      const files = await target.list();
+      await expect(write('b', 'c')).rejects.toThrow('another follower has taken over');
+      return files;
+    };
+    await cluster.rounds(cluster.follower({ ...target, list }));
+    expect(await keysAt('newest')).toBe('a b');
+  });
+
   test('ends if another one has taken over, or the target is gone', async () => {
     const second = cluster.follower(target);
     await cluster.rounds(second);
