@@ -2,7 +2,7 @@
 import { SynodError } from '../../shared/base/errors.ts';
 import { pointsOf, readCatalog } from '../../shared/backup/catalog.ts';
 import type { Catalog, Chain, Segment } from '../../shared/backup/catalog.ts';
-import { isLost, readIndex } from '../../shared/backup/file.ts';
+import { isLost, readIndex, unlessLost } from '../../shared/backup/file.ts';
 import type { ByLog } from '../../shared/backup/file.ts';
 import { readLabel, writeLabel } from '../../shared/backup/label.ts';
 import type { Label } from '../../shared/backup/label.ts';
@@ -65,10 +65,7 @@ export async function resume(
 /** Undefined if there is no backup. */
 async function ownerOf(target: Target): Promise<Omit<Label, 'writer'> | undefined> {
   try {
-    return await readLabel(target).catch((error: unknown) => {
-      if (!isLost(error)) throw error;
-      return readCatalog(target);
-    });
+    return (await readLabel(target).catch(unlessLost)) ?? (await readCatalog(target));
   } catch (error) {
     if (error instanceof SynodError && error.code === 'NOT_FOUND') return undefined;
     throw error;

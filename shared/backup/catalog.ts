@@ -10,9 +10,10 @@
  * one that completes it, it is a *base*. Each later segment is a point that can be restored, up to a gap or a missing file.
  */
 import { SynodError } from '../base/errors.ts';
-import { isLost } from './file.ts';
-import { readLabel } from './label.ts';
-import type { Target } from './target.ts';
+import { isLost, readIndex, unlessLost } from './file.ts';
+import { LABEL, readLabel } from './label.ts';
+import type { Label } from './label.ts';
+import type { StoredFile, Target } from './target.ts';
 
 export interface Segment {
   readonly name: string;
@@ -93,17 +94,15 @@ function padded(number: number): string {
 /** Throws NOT_FOUND if there is no backup, and DATA_LOSS if nothing says whose it is. */
 export async function readCatalog(target: Target): Promise<Catalog> {
   const files = (await target.list()).filter(({ name }) => numberOf(name) !== undefined);
+  const missing: string[] = [];
   // After the list: retention changes the label before it removes a file.
   const { cluster, first } = await readLabel(target).catch((error: unknown) => {
     if (!isLost(error)) throw error;
-    const [oldest] = files;
-    if (oldest === undefined) throw new SynodError('NOT_FOUND', `there is no backup in ${target.where}`);
-    const text = JSON.stringify({ cluster: 'ID', writer: '', first: numberOf(oldest.name) });
-    throw new SynodError('DATA_LOSS', `${error.message}. Write it anew, with the id of the cluster: ${text}`);
+    missing.push(error.message);
+    return labelFrom(target, files, error);
   });
   const sizes = new Map(files.map(({ name, bytes }) => [name, bytes]));
   const chains: Chain[] = [];
-  const missing: string[] = [];
   let last = first - 1;
   for (const segment of files.flatMap(({ name, bytes }) => segmentOf(name, bytes) ?? [])) {
     const { number, isGap, completes } = segment;
@@ -124,6 +123,24 @@ export async function readCatalog(target: Target): Promise<Catalog> {
     else if (chain.bases.at(-1)?.name !== name) chain.bases.push({ number: completes, name, bytes, point: segment });
   }
   return { target, cluster, first, chains, missing };
+}
+
+/** What a lost label said. Nobody could write an encrypted one by hand. */
+async function labelFrom(
+  target: Target,
+  files: readonly StoredFile[],
+  lost: SynodError,
+): Promise<Omit<Label, 'writer'>> {
+  const first = numberOf(files[0]?.name ?? '');
+  if (first === undefined)
+    throw lost.code === 'NOT_FOUND'
+      ? new SynodError('NOT_FOUND', `there is no backup in ${target.where}`)
+      : new SynodError('FAILED_PRECONDITION', `${target.where} has a ${LABEL} of something else: choose another place`);
+  for (const { name } of files.toReversed()) {
+    const index = await readIndex(target, name, undefined).catch(unlessLost);
+    if (index !== undefined) return { cluster: index.cluster, first };
+  }
+  throw new SynodError('DATA_LOSS', `${lost.message}, and all other files of the backup are damaged`);
 }
 
 function segmentOf(name: string, bytes: number): Segment | undefined {

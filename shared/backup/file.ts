@@ -63,8 +63,12 @@ async function* encoded(name: string, frames: AsyncIterable<Frame> | Iterable<Fr
   yield Buffer.concat(waiting);
 }
 
-/** Throws DATA_LOSS for a file that was cut off or changed, or is of another cluster; otherwise as `Target.get`. */
-export async function* readFile(target: Target, name: string, cluster: string): AsyncGenerator<Frame, void> {
+/** Throws DATA_LOSS for a file that was cut off or changed, or is not of `cluster`; otherwise as `Target.get`. */
+export async function* readFile(
+  target: Target,
+  name: string,
+  cluster: string | undefined,
+): AsyncGenerator<Frame, void> {
   const fault = (what: string): SynodError => new SynodError('DATA_LOSS', `${name} in ${target.where} ${what}`);
   const input = new Input(target.get(name));
   const take = async (bytes: number): Promise<Buffer> => {
@@ -87,7 +91,8 @@ export async function* readFile(target: Target, name: string, cluster: string): 
         continue;
       }
       const value = decodeJson(bytes) as Index;
-      if (value.cluster !== cluster) throw fault(`is of cluster ${value.cluster}, and the backup of ${cluster}`);
+      if (cluster !== undefined && value.cluster !== cluster)
+        throw fault(`is of cluster ${value.cluster}, and the backup of ${cluster}`);
       if ((await input.take(1)) !== undefined) throw fault('is damaged: it goes on after its end');
       yield { $case: 'index', value };
       return;
@@ -98,7 +103,7 @@ export async function* readFile(target: Target, name: string, cluster: string): 
 }
 
 /** Reads and checks the whole file. */
-export async function readIndex(target: Target, name: string, cluster: string): Promise<Index> {
+export async function readIndex(target: Target, name: string, cluster: string | undefined): Promise<Index> {
   let index: Index | undefined;
   for await (const frame of readFile(target, name, cluster)) if (frame.$case === 'index') index = frame.value;
   return index as Index;
@@ -107,6 +112,11 @@ export async function readIndex(target: Target, name: string, cluster: string): 
 /** Whether the error is about the file itself, so that to read it again would not help. */
 export function isLost(error: unknown): error is SynodError {
   return error instanceof SynodError && (error.code === 'DATA_LOSS' || error.code === 'NOT_FOUND');
+}
+
+export function unlessLost(error: unknown): undefined {
+  if (!isLost(error)) throw error;
+  return undefined;
 }
 
 /** Cuts pieces of any size to the sizes that are asked for. */

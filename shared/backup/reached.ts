@@ -5,7 +5,7 @@ import { isStoreLog } from '../machine/stores.ts';
 import { readChosen } from '../replica/parts.ts';
 import { Command } from '../wire/gen-store/synod/store/v1/store.ts';
 import type { Catalog } from './catalog.ts';
-import { isLost, readFile } from './file.ts';
+import { readFile, unlessLost } from './file.ts';
 import { revisionsOf } from './route.ts';
 
 /**
@@ -46,9 +46,4 @@ function after(revision: number, bytes: Uint8Array): number {
     const source = step?.$case === 'publish' ? Number(step.value.origin?.revision ?? 0n) : known;
     return Math.max(known + 2, firstRevisionAfter(source, Number(request.value.unixMs)));
   }, revision);
-}
-
-function unlessLost(error: unknown): undefined {
-  if (!isLost(error)) throw error;
-  return undefined;
 }

@@ -254,6 +254,13 @@ describe('the follower', () => {
     expect(await keysAt('newest')).toBe('a b');
   });
 
+  test("does not write over somebody else's backup.json", async () => {
+    const path = join(root, 'backup.json');
+    writeFileSync(path, '{"photos":[]}');
+    await expect(cluster.follower(await openTarget(root)).round()).rejects.toThrow('choose another place');
+    expect(readFileSync(path, 'utf8')).toBe('{"photos":[]}');
+  });
+
   test('ends if another one has taken over, or the target is gone', async () => {
     const second = cluster.follower(target);
     await cluster.rounds(second);
@@ -309,6 +316,21 @@ describe('a file that is not as it was written', () => {
           if (!(await noticed(name, hurt))) unnoticed.push(at);
       expect([await noticed(name, bytes), unnoticed]).toEqual([false, []]);
     }
+  });
+
+  test.each<[string, (path: string) => void]>([
+    ['missing', (path) => rmSync(path)],
+    ['cut off', (path) => change(path, (bytes) => bytes.subarray(0, 9))],
+  ])('a label that is %s is named, costs no point, and is written anew', async (_, hurt) => {
+    await write('b');
+    hurt(join(folder, 'backup.json'));
+    expect(await keysAt('newest')).toBe('a b');
+    expect(await backup('verify')).toEqual({ code: 1, said: expect.stringContaining('backup.json') });
+    cluster.cluster = 'other';
+    await expect(cluster.follower(target).round()).rejects.toThrow('holds the backup of cluster followed');
+    cluster.cluster = 'followed';
+    await cluster.rounds(cluster.follower(target));
+    expect(await backup('verify')).toMatchObject({ code: 0 });
   });
 
   test('a missing snapshot is named, and an earlier one takes its place', async () => {
