@@ -8,6 +8,8 @@ import type { Target } from '../../shared/backup/target.ts';
 export async function prune(target: Target, keepMs: number, signal: AbortSignal): Promise<number> {
   const catalog = await readCatalog(target);
   const first = firstNeeded(catalog, keepMs);
+  // The label alone is no reason to remove a file: it has no checksum.
+  if (first === undefined) return 0;
   if (first > catalog.first) await writeLabel(target, { ...(await readLabel(target)), first });
   const old = (await target.list()).filter(({ name }) => (numberOf(name) ?? Infinity) < first);
   for (const { name } of old) if (!signal.aborted) await target.remove(name);
@@ -15,7 +17,7 @@ export async function prune(target: Target, keepMs: number, signal: AbortSignal)
 }
 
 /** Only time in which the follower ran counts. So neither a long absence nor a clock that jumps costs the older points. */
-function firstNeeded({ chains, first }: Catalog, keepMs: number): number {
+function firstNeeded({ chains }: Catalog, keepMs: number): number | undefined {
   const bases = new Map(chains.flatMap((chain) => chain.bases).map(({ point, number }) => [point, number]));
   let age = 0;
   let later: number | undefined;
@@ -25,5 +27,5 @@ function firstNeeded({ chains, first }: Catalog, keepMs: number): number {
     const number = bases.get(segment);
     if (number !== undefined && age >= keepMs) return number;
   }
-  return first;
+  return undefined;
 }

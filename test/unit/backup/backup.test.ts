@@ -333,6 +333,16 @@ describe('a file that is not as it was written', () => {
     expect(await backup('verify')).toMatchObject({ code: 0 });
   });
 
+  test('a wrong number in the label removes no file', async () => {
+    follower = cluster.follower(target, { snapshotMs: 1_000 });
+    await write('b');
+    const files = readdirSync(folder);
+    change(join(folder, 'backup.json'), (bytes) => Buffer.from(String(bytes).replace('"first":1', '"first":9')));
+    await write('c');
+    expect(follower.counts.snapshots).toBe(1);
+    expect(readdirSync(folder)).toEqual(expect.arrayContaining(files));
+  });
+
   test('a missing snapshot is named, and an earlier one takes its place', async () => {
     follower = cluster.follower(target, { snapshotMs: 1_000 });
     await write('b', 'c');
