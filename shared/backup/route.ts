@@ -2,7 +2,7 @@
 import { SynodError } from '../base/errors.ts';
 import { isoTime, pointsOf, spansOf } from './catalog.ts';
 import type { Base, Catalog, Chain, Segment } from './catalog.ts';
-import { readIndex } from './file.ts';
+import { isLost, readIndex } from './file.ts';
 
 /** A time in milliseconds since 1970, a revision of one store, or the end of the backup. */
 export type Point = { readonly time: number } | { readonly revision: number } | 'newest';
@@ -70,11 +70,27 @@ export async function revisionsOf({ target, cluster }: Catalog, base: Base): Pro
   return new Map((await readIndex(target, base.point.name, cluster)).revisions);
 }
 
+/** The bases with those revisions, the newest first. One whose point is damaged is left out, and named in `faults`. */
+export async function* readBases(
+  catalog: Catalog,
+  faults: string[],
+): AsyncGenerator<{ readonly base: Base; readonly revisions: Map<string, number> }, void> {
+  for (const base of catalog.chains.flatMap(({ bases }) => bases).reverse()) {
+    const revisions = await revisionsOf(catalog, base).catch((error: unknown) => {
+      if (!isLost(error)) throw error;
+      faults.push(error.message);
+      return undefined;
+    });
+    if (revisions !== undefined) yield { base, revisions };
+  }
+}
+
 async function routeToRevision(catalog: Catalog, revision: number, log: string): Promise<Route> {
+  const faults = [...catalog.missing];
   /** Of the store, in the oldest snapshot so far that has it. */
   let oldest: number | undefined;
-  for (const base of catalog.chains.flatMap(({ bases }) => bases).reverse()) {
-    const found = (await revisionsOf(catalog, base)).get(log);
+  for await (const { base, revisions } of readBases(catalog, faults)) {
+    const found = revisions.get(log);
     // A store that is in a later snapshot, and not in this one, was created in between.
     if (found === undefined ? oldest !== undefined : found <= revision) return routeIn(catalog, base);
     oldest = found;
@@ -83,8 +99,5 @@ async function routeToRevision(catalog: Catalog, revision: number, log: string):
   const base = catalog.chains.findLast(({ bases }) => bases.length > 0)?.bases[0];
   if (oldest === undefined && base !== undefined) return routeIn(catalog, base);
   const why = oldest === undefined ? 'there is no complete snapshot' : `the backup begins at revision ${oldest}`;
-  throw new SynodError(
-    'OUT_OF_RANGE',
-    `revision ${revision} cannot be restored: ${[why, ...catalog.missing].join('; ')}`,
-  );
+  throw new SynodError('OUT_OF_RANGE', `revision ${revision} cannot be restored: ${[why, ...faults].join('; ')}`);
 }

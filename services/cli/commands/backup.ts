@@ -2,7 +2,7 @@
 import { isoTime, readCatalog, spansOf } from '../../../shared/backup/catalog.ts';
 import type { Catalog } from '../../../shared/backup/catalog.ts';
 import type { Work } from '../../../shared/backup/restore.ts';
-import { revisionsOf } from '../../../shared/backup/route.ts';
+import { readBases } from '../../../shared/backup/route.ts';
 import type { Point } from '../../../shared/backup/route.ts';
 import { openTarget } from '../../../shared/backup/target.ts';
 import { verify } from '../../../shared/backup/verify.ts';
@@ -35,7 +35,8 @@ const PROGRESS_MS = 5_000;
 
 export function listBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
   return withCatalog(where, options, io, async (catalog) => {
-    const { cluster, chains, missing } = catalog;
+    const { cluster, chains } = catalog;
+    const missing = [...catalog.missing];
     const bases = chains.flatMap((chain) => chain.bases);
     const spans = spansOf(catalog).map(({ from, to, cause }, at) => ({
       from: isoTime(from.time),
@@ -43,9 +44,9 @@ export function listBackup(where: string, options: BackupOptions, io: Io): Promi
       gapBefore: at === 0 ? null : cause,
     }));
     const snapshots = [];
-    for (const base of bases) {
-      const revisions = Object.fromEntries(await revisionsOf(catalog, base));
-      snapshots.push({ file: base.name, time: isoTime(base.point.time), bytes: base.bytes, revisions });
+    for await (const { base, revisions: byLog } of readBases(catalog, missing)) {
+      const revisions = Object.fromEntries(byLog);
+      snapshots.unshift({ file: base.name, time: isoTime(base.point.time), bytes: base.bytes, revisions });
     }
     const bytes = [...bases, ...chains.flatMap(({ segments }) => segments)].reduce((sum, file) => sum + file.bytes, 0);
     const lines = [

@@ -343,6 +343,17 @@ describe('a file that is not as it was written', () => {
     expect(readdirSync(folder)).toEqual(expect.arrayContaining(files));
   });
 
+  test('damage to the segment that completes a snapshot hides neither the list nor earlier revisions', async () => {
+    follower = cluster.follower(target, { snapshotMs: 1_000 });
+    await write('b', 'c');
+    change(join(folder, fileOf(4)), (bytes) => bytes.subarray(0, -1));
+    expect(await keysAt({ revision: 3 })).toBe('a b');
+    await expect(keysAt({ revision: 4 })).rejects.toThrow('000000000004-');
+    expect(await backup('list')).toEqual({ code: 1, said: expect.stringMatching(/Snapshots:.*000000000004-/s) });
+    change(join(folder, fileOf(2)), (bytes) => bytes.subarray(0, -1));
+    await expect(keysAt({ revision: 3 })).rejects.toThrow('000000000002-');
+  });
+
   test('a missing snapshot is named, and an earlier one takes its place', async () => {
     follower = cluster.follower(target, { snapshotMs: 1_000 });
     await write('b', 'c');
