@@ -104,7 +104,9 @@ async function* decrypt(target: Target, name: string, key: Key): AsyncIterable<U
 function saltIn(header: Buffer, path: string, key: Key): Buffer {
   const hasMagic = header.subarray(0, MAGIC.length).equals(MAGIC.subarray(0, header.length));
   const hasSum = sumOf(header.subarray(MAGIC.length, SUM_AT)).equals(header.subarray(SUM_AT));
-  if (!hasMagic && !hasSum)
+  // Files in the clear begin with text. A block that the disk has lost does not.
+  const isText = /^[ -~]*$/.test(header.toString('latin1', 0, MAGIC.length));
+  if (!hasMagic && !hasSum && isText)
     throw new SynodError(
       'FAILED_PRECONDITION',
       `${path} is not encrypted, although a key is given. Leave out --key-file, or begin a backup in another place`,

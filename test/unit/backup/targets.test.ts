@@ -103,6 +103,12 @@ describe('with a key', () => {
     await expect(read(folder, keyFile)).rejects.toMatchObject(error('DATA_LOSS', join(folder, 'file')));
   });
 
+  test('a file whose first block is lost is damaged, and not taken for one in the clear', async () => {
+    const { folder, stored } = await written();
+    writeFileSync(join(folder, 'file'), stored.fill(0, 0, 4096));
+    await expect(read(folder, keyFile)).rejects.toMatchObject(error('DATA_LOSS', 'its header is damaged'));
+  });
+
   test('a file under another name is noticed', async () => {
     const { folder, stored } = await written();
     writeFileSync(join(folder, 'other'), stored);
