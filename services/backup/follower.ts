@@ -17,7 +17,7 @@ import { newId } from '../../shared/process/clock.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { framesOf } from './learner.ts';
 import type { Learner, Listing } from './learner.ts';
-import { FILE_WEIGHT, resume } from './resume.ts';
+import { claim, FILE_WEIGHT, resume } from './resume.ts';
 import type { Position } from './resume.ts';
 import { prune } from './retention.ts';
 import { takeSnapshot } from './snapshot.ts';
@@ -157,7 +157,7 @@ export class Follower {
 
   async #takeTarget(cluster: string): Promise<void> {
     const { target, log } = this.#ports;
-    const position = await resume(target, { cluster, writer: this.#writer }, (what) => {
+    const position = await resume(await claim(target, cluster, this.#writer), (what) => {
       log.warn({ what }, 'a file of the backup is lost');
     });
     this.#position = position;

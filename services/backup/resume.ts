@@ -23,15 +23,8 @@ export interface Position {
 /** To fetch a file takes about as long as to replay so many bytes. */
 export const FILE_WEIGHT = 64 * 1024;
 
-/**
- * Makes the target this writer's. Throws FAILED_PRECONDITION if it has the backup of another cluster. `onLost` hears of
- * files that are damaged.
- */
-export async function resume(
-  target: Target,
-  { cluster, writer }: Omit<Label, 'first'>,
-  onLost: (what: string) => void,
-): Promise<Position> {
+/** Makes the target this writer's. Throws FAILED_PRECONDITION if it has the backup of another cluster. */
+export async function claim(target: Target, cluster: string, writer: string): Promise<Catalog> {
   const found = await ownerOf(target);
   if (found !== undefined && found.cluster !== cluster)
     throw new SynodError(
@@ -41,7 +34,11 @@ export async function resume(
   // Before the list, which may take a minute. A follower that went on meanwhile would write points with higher numbers,
   // and earlier times, than the next one of this follower.
   await writeLabel(target, { cluster, writer, first: found?.first ?? 1 });
-  const catalog = await readCatalog(target);
+  return readCatalog(target);
+}
+
+/** `onLost` hears of files that are missing or damaged. */
+export async function resume(catalog: Catalog, onLost: (what: string) => void): Promise<Position> {
   for (const what of catalog.missing) onLost(what);
   const { first } = catalog;
   const chain: Chain | undefined = catalog.chains.at(-1);

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { resume } from '../../services/backup/resume.ts';
 import { isShown } from '../../services/learner/serve/entries.ts';
 import { readCatalog } from '../../shared/backup/catalog.ts';
+import { unlessLost } from '../../shared/backup/file.ts';
 import { rebuild } from '../../shared/backup/restore.ts';
 import { storeIn, wayTo } from '../../shared/backup/store-at.ts';
 import { openTarget } from '../../shared/backup/target.ts';
@@ -92,7 +93,9 @@ export function drill(started: readonly number[]): void {
       const { end } = await client.end(log);
       await eventually(`the backup has log ${log}`, async () => {
         if (follower?.exitCode !== null) throw new Error('the follower has ended');
-        const { ends, base } = (await resume(target, old.cluster.id, () => undefined)).position;
+        const catalog = await readCatalog(target).catch(unlessLost);
+        if (catalog === undefined) return false;
+        const { ends, base } = await resume(catalog, () => undefined);
         return base !== undefined && (ends?.get(log) ?? 0) >= end;
       });
     };
