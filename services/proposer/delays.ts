@@ -23,7 +23,7 @@ export interface Slack {
  */
 class Limit {
   readonly #timing: Timing;
-  readonly #roundTrip: RoundTrip;
+  #roundTrip: RoundTrip;
   #sinceTickMs: number | undefined;
   #worstMs: number | undefined;
   #periodAt = 0;
@@ -52,6 +52,8 @@ class Limit {
     this.#sinceTickMs = undefined;
     // What was slow is still slow after a rest, so without measurements the limit falls only slowly.
     if (now - this.#periodAt < (this.#worstMs === undefined ? stallMs : this.ms)) return;
+    // A whole period of prompt answers ends an outage. Averaged away, it would slow down elections for minutes.
+    if ((this.#worstMs ?? Infinity) <= this.#timing.roundMs) this.#roundTrip = new RoundTrip(this.#timing);
     this.#roundTrip.measured(this.#worstMs ?? 0);
     this.#worstMs = undefined;
     this.#periodAt = now;

@@ -7,6 +7,7 @@ export interface PinnedSeed {
 export const PINNED: readonly PinnedSeed[] = [
   { seed: 7, why: 'a proposer that was sent back to who forwards campaigned at the speed of the network' },
   { seed: 21, why: 'a session that expired was opened again under its client id, and its numbers began anew' },
+  { seed: 206, why: 'time limits that an outage had raised stayed high, and an election took over a minute' },
   {
     seed: 313,
     why: 'while reads waited, a learner asked the acceptors again and again, and nobody to finish the slots',
