@@ -68,7 +68,9 @@ export function listBackup(where: string, options: BackupOptions, io: Io): Promi
 export function verifyBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
   return withCatalog(where, options, io, async (catalog) => {
     const verdict = await verify(catalog, await workOf(options, io));
-    const faults = [...verdict.faults, ...(verdict.sound.length === 0 ? ['nothing can be restored'] : [])];
+    // A span with a fault is not listed as sound, yet its points before the fault can be restored.
+    const isEmpty = verdict.sound.length === 0 && verdict.faults.length === 0;
+    const faults = isEmpty ? ['nothing can be restored'] : verdict.faults;
     const sound = verdict.sound.map(({ base, to, ...rest }) => ({
       from: isoTime(base.point.time),
       to: isoTime(to.time),

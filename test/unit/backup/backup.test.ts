@@ -285,7 +285,9 @@ describe('a file that is not as it was written', () => {
     hurt(join(folder, fileOf(4)));
     const named = { code: 1, said: expect.stringContaining('000000000004-') };
     const into = join(root, 'new');
-    expect(await backup('verify')).toEqual(named);
+    const verified = await backup('verify');
+    expect(verified).toEqual(named);
+    expect(verified.said).not.toContain('nothing can be restored');
     expect(await backup('restore', '--into', into)).toEqual(named);
     expect(existsSync(join(into, 'learner-1'))).toBe(false);
     await expect(keysAt({ revision: 5 })).rejects.toThrow('000000000004-');
