@@ -12,6 +12,8 @@ import type { Files, Holder, Settings, Site } from './site.ts';
 /** The name of the record in the manifests. Other names have the prefix and the suffix that it has. */
 const USUAL_RECORD = 'synod-init';
 const SETTINGS = 'cluster';
+/** The Secret `synod-console`. A console that drew its own token would print it into the pod's log. */
+const TOKEN = 'token';
 
 const secret = z.looseObject({
   metadata: z.looseObject({ resourceVersion: z.string() }),
@@ -95,6 +97,8 @@ export class Secrets implements Site {
   }
 
   async publish(settings: Settings): Promise<undefined> {
+    if (!('SYNOD_TOKEN' in (await this.read(TOKEN))))
+      await this.write(TOKEN, { SYNOD_TOKEN: randomBytes(32).toString('hex') });
     const names = new Set([...Object.keys(settings), ...Object.keys(this.settings)]);
     if ([...names].some((name) => settings[name] !== this.settings[name]))
       await this.#apply(SETTINGS, encoded(settings));
@@ -105,7 +109,7 @@ export class Secrets implements Site {
     const [propose, read] = ['propose', 'read'].map((service) => `${this.#named(service)}.${namespace}`);
     return [
       `  kubectl -n ${namespace} exec deployment/${this.#named('ctl')} -- synod ctl status`,
-      `Programs use ${propose}:7201 and ${read}:7301, with the files of ${this.where('client')}. With the component etcd:`,
+      `Programs use ${propose}:7201 and ${read}:7301, with the files of ${this.where('client')}. With a store:`,
       `  etcdctl --endpoints https://${read}:2379 --cacert ca.crt --cert tls.crt --key tls.key put greeting hello`,
     ];
   }
@@ -139,6 +143,7 @@ export class Secrets implements Site {
 
   #nameOf(name: string): string {
     if (name === RECORD) return this.#options.record;
+    if (name === TOKEN) return this.#named('console');
     return this.#named(name === AUTHORITY || name === SETTINGS ? name : `${name}-tls`);
   }
 
