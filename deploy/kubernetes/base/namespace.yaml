@@ -3,6 +3,7 @@ kind: Namespace
 metadata:
   name: synod
   labels:
+    app.kubernetes.io/part-of: synod
     # With it go the claims, the record and the keys. To leave those: kubectl delete -k COPY --selector '!synod/keep'
     synod/keep: 'true'
     # A pod that asks for more than that is not admitted.
@@ -10,10 +11,3 @@ metadata:
     pod-security.kubernetes.io/enforce-version: latest
     pod-security.kubernetes.io/audit: restricted
     pod-security.kubernetes.io/warn: restricted
----
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: synod
-# No role speaks to the Kubernetes API.
-automountServiceAccountToken: false

@@ -1,5 +1,4 @@
-# Lets everybody who has the token of the console change keys, leaders and acceptors (docs/run/console.md). List this component after
-# console and cert-manager, which it changes.
+# Generated from deploy/helm/synod by `npm run manifests`. Do not edit.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:
@@ -8,20 +7,17 @@ configMapGenerator:
     literals:
       - INIT_CONSOLE=operator
 patches:
-  - patch: |-
-      apiVersion: apps/v1
+  - target:
       kind: Deployment
-      metadata: { name: synod-console }
-      spec:
-        template:
-          spec:
-            containers:
-              - name: console
-                env: [{ name: SYNOD_ALLOW, value: 'write,operate' }]
+      name: synod-console
+    patch: |
+      - op: replace
+        path: /spec/template/spec/containers/0/env/2/value
+        value: write,operate
   - target:
       kind: Certificate
       name: synod-console-tls
-    patch: |-
+    patch: |
       - op: replace
         path: /spec/uris/0
         value: spiffe://synod/operator/console

@@ -1,0 +1,163 @@
+/**
+ * The base and the components of deploy/kubernetes, made from the chart. The base is the chart with all that is optional turned off, and
+ * a component is the difference that its values make.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { stringify } from 'yaml';
+import { nameOf, render } from './render.ts';
+import type { KubeObject } from './render.ts';
+
+interface Component {
+  readonly values: readonly string[];
+  /** Components whose objects it changes, and which a kustomization must list before it. */
+  readonly after?: readonly string[];
+  readonly resources?: readonly string[];
+}
+
+const BASE = ['placement.zones=false', 'store.enabled=false', 'console.enabled=false', 'scaler.enabled=false'];
+
+export const COMPONENTS: Readonly<Record<string, Component>> = {
+  backup: { values: ['backup.enabled=true', 'backup.secret=synod-backup'] },
+  'cert-manager': { values: ['tls.source=cert-manager'] },
+  console: { values: ['console.enabled=true'] },
+  'console-operator': { values: ['console.operator=true'], after: ['console', 'cert-manager'] },
+  monitoring: {
+    // kustomize can take rules and dashboards from where they are.
+    values: ['monitoring.enabled=true', 'monitoring.alerts=false', 'monitoring.dashboards=false'],
+    resources: ['../../../monitoring/prometheus', '../../../monitoring'],
+  },
+  'network-policies': { values: ['networkPolicies.enabled=true', 'networkPolicies.wholeNamespace=true'] },
+  scaler: { values: ['scaler.enabled=true'] },
+  'topology-spread': { values: ['placement.zones=true', 'placement.nodePerAcceptor=true'] },
+  etcd: { values: ['store.enabled=true'], after: ['console', 'network-policies'] },
+};
+
+const HEADER = '# Generated from deploy/helm/synod by `npm run manifests`. Do not edit.\n';
+
+/** The values that give what the base gives with these components. */
+export function valuesOf(components: readonly string[]): string[] {
+  return [...BASE, ...components.flatMap((name) => COMPONENTS[name]?.values ?? [])];
+}
+
+/** The texts of all generated files, by their paths below the root. */
+export function kustomizations(root: string): Record<string, string> {
+  const objectsWith = (components: readonly string[]): KubeObject[] =>
+    render(root, { values: valuesOf(components) }).map(withoutChecksum);
+  const base = objectsWith([]);
+  const folders: Record<string, Folder> = { base: baseFolder(base) };
+  for (const [name, { after, resources }] of Object.entries(COMPONENTS))
+    folders[`components/${name}`] = componentFolder(
+      after === undefined ? base : objectsWith(after),
+      objectsWith([...(after ?? []), name]),
+      resources,
+    );
+  return Object.fromEntries(
+    Object.entries(folders).flatMap(([folder, files]) =>
+      Object.entries(files).map(([file, documents]) => [
+        `deploy/kubernetes/${folder}/${file}`,
+        HEADER + documents.map((each) => stringify(each, { lineWidth: 0 })).join('---\n'),
+      ]),
+    ),
+  );
+}
+
+/** The documents of each file. */
+type Folder = Record<string, readonly object[]>;
+
+function baseFolder(objects: readonly KubeObject[]): Folder {
+  const init = objects.find((each) => nameOf(each) === 'Role/synod-init') as KubeObject & {
+    rules: [{ resourceNames: string[] }];
+  };
+  const kustomization = {
+    apiVersion: 'kustomize.config.k8s.io/v1beta1',
+    kind: 'Kustomization',
+    namespace: 'synod',
+    resources: ['namespace.yaml', 'objects.yaml', 'secrets.yaml'],
+    configurations: ['references.yaml'],
+    configMapGenerator: objects.filter(isConfigMap).map(({ metadata: { name, labels }, data }) => ({
+      name,
+      options: { labels },
+      literals: literalsOf(data),
+    })),
+    // A Job cannot be changed, so it must be gone before another version is applied.
+    patches: [patchOf('Job', 'synod-init', [{ op: 'add', path: '/spec/ttlSecondsAfterFinished', value: 300 }])],
+  };
+  return {
+    'kustomization.yaml': [kustomization],
+    'objects.yaml': objects.filter((each) => !isConfigMap(each)),
+    // The Job makes them. They are never applied, and listed only so that what refers to them follows a namePrefix or nameSuffix.
+    'secrets.yaml': init.rules[0].resourceNames.map((name) => ({
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { name, annotations: { 'config.kubernetes.io/local-config': 'true' } },
+    })),
+  };
+}
+
+function componentFolder(
+  without: readonly KubeObject[],
+  all: readonly KubeObject[],
+  more: readonly string[] = [],
+): Folder {
+  const added: KubeObject[] = [];
+  const configMapGenerator: object[] = [];
+  const patches: object[] = [];
+  for (const object of all) {
+    const { name } = object.metadata;
+    const old = without.find((each) => nameOf(each) === nameOf(object));
+    if (old === undefined) added.push(object);
+    else if (isDeepStrictEqual(old, object)) continue;
+    else if (isConfigMap(old) && isConfigMap(object)) {
+      const literals = literalsOf(object.data).filter((each) => !literalsOf(old.data).includes(each));
+      configMapGenerator.push({ name, behavior: 'merge', literals });
+    } else patches.push(patchOf(object.kind, name, difference(old, object, '')));
+  }
+  const resources = [...(added.length > 0 ? ['objects.yaml'] : []), ...more];
+  const lists = Object.entries({ resources, configMapGenerator, patches }).filter(([, list]) => list.length > 0);
+  return {
+    'kustomization.yaml': [
+      { apiVersion: 'kustomize.config.k8s.io/v1alpha1', kind: 'Component', ...Object.fromEntries(lists) },
+    ],
+    ...(added.length > 0 && { 'objects.yaml': added }),
+  };
+}
+
+/** A step of a JSON patch (RFC 6902). */
+interface Operation {
+  readonly op: 'add' | 'replace';
+  readonly path: string;
+  readonly value: unknown;
+}
+
+/** With a target, a patch does nothing where its object is missing. */
+function patchOf(kind: string, name: string, operations: readonly Operation[]): object {
+  return { target: { kind, name }, patch: stringify(operations, { lineWidth: 0 }) };
+}
+
+/** Values may only add and replace, and add to a list only at its end: then components can be combined. */
+function difference(old: unknown, now: unknown, path: string): Operation[] {
+  if (isDeepStrictEqual(old, now)) return [];
+  if (typeof old !== 'object' || typeof now !== 'object' || old === null || now === null)
+    return [{ op: 'replace', path, value: now }];
+  const had = new Map<string, unknown>(Object.entries(old));
+  return Object.entries(now).flatMap(([key, value]: [string, unknown]) =>
+    had.has(key)
+      ? difference(had.get(key), value, `${path}/${key}`)
+      : { op: 'add', path: `${path}/${Array.isArray(now) ? '-' : key}`, value },
+  );
+}
+
+function isConfigMap(object: KubeObject): object is KubeObject & { readonly data: Record<string, string> } {
+  return object.kind === 'ConfigMap';
+}
+
+function literalsOf(data: Readonly<Record<string, string>>): string[] {
+  return Object.entries(data).map(([name, value]) => `${name}=${value}`);
+}
+
+/** kustomize rolls the pods by a hash in the name of the ConfigMap, which also covers what an overlay sets. */
+export function withoutChecksum(object: KubeObject): KubeObject {
+  return JSON.parse(JSON.stringify(object), (key, value: unknown) =>
+    key === 'annotations' && Object.hasOwn(value as object, 'checksum/settings') ? undefined : value,
+  ) as KubeObject;
+}

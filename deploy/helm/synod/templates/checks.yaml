@@ -1,0 +1,31 @@
+{{- /* What values.schema.json cannot say, or not in clear words. */}}
+{{- $name := include "synod.name" . }}
+{{- if or (not (regexMatch "^[a-z][a-z0-9-]{0,39}$" $name)) (contains "synod-init" $name) }}
+{{- fail "the release's name must begin with a letter, have at most 34 letters, digits and dashes, and not contain synod-init" }}
+{{- end }}
+{{- range $role := list "acceptors" "learners" }}
+{{- $storage := (get $.Values $role).storage }}
+{{- if lt (include "synod.mebibytes" $storage | int) 2048 }}
+{{- fail (printf "%s.storage must be at least 2Gi, not %s: a smaller disk would be full before Synod's own limits are reached" $role $storage) }}
+{{- end }}
+{{- end }}
+{{- if and (not .Values.scaler.enabled) (ne (int .Values.acceptors.replicas) (int .Values.acceptors.founders)) }}
+{{- fail "without the scaler, acceptors.replicas must equal acceptors.founders: nothing would add or remove the other members" }}
+{{- end }}
+{{- range $key, $instead := dict "SYNOD_ACCEPTORS" "acceptors.replicas" "SYNOD_CLUSTER" "cluster.id" "SYNOD_REPLACE_AFTER" "acceptors.replaceAfter" }}
+{{- if hasKey ($.Values.settings | default dict) $key }}
+{{- fail (printf "settings.%s cannot be set: use %s" $key $instead) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.tls.issuerRef (ne .Values.tls.source "cert-manager") }}
+{{- fail "tls.issuerRef needs tls.source=cert-manager" }}
+{{- end }}
+{{- with .Values.backup }}
+{{- if and .to .claim }}
+{{- fail "give backup.to or backup.claim, not both" }}
+{{- else if and .enabled (not (or .to .claim .secret)) }}
+{{- fail "a backup needs a place: set backup.to to s3://BUCKET/PREFIX, or backup.claim" }}
+{{- else if and (not .enabled) (or .to .claim) }}
+{{- fail "the backup has a place, but would not run: set backup.enabled=true, or take the place away" }}
+{{- end }}
+{{- end }}

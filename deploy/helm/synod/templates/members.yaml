@@ -1,0 +1,197 @@
+{{- $name := include "synod.name" . }}
+{{- $host := include "synod.anyHost" . }}
+{{- include "synod.account" (list . "") }}
+{{- range $role, $port := dict "acceptor" 7101 "proposer" 7201 "learner" 7301 }}
+{{- $own := get $.Values (print $role "s") }}
+{{- $selector := include "synod.selector" (list $ $role) | fromYaml | toJson }}
+{{- $ports := list (list "grpc" $port) (list "members" (add $port 300)) (list "http" (add $port 1000)) }}
+{{- $isAcceptor := eq $role "acceptor" }}
+{{- $isHeld := and $isAcceptor $.Values.scaler.enabled }}
+{{- $stores := ternary (include "synod.storePorts" $ | fromJsonArray) list (eq $role "learner") }}
+{{- $resources := mergeOverwrite (deepCopy $.Values.resources) $own.resources }}
+{{- if lt (include "synod.mebibytes" $resources.limits.memory | int) 512 }}
+{{- fail (printf "the limit of memory of %ss must be at least 512Mi, not %s" $role $resources.limits.memory) }}
+{{- end }}
+---
+# Gives every pod a name of its own, and lists all of them.
+apiVersion: v1
+kind: Service
+{{ include "synod.metadata" (list $ (print $role "s") $role) }}
+spec:
+  clusterIP: None
+  # Roles must meet before they are ready.
+  publishNotReadyAddresses: true
+  selector: {{ $selector }}
+  ports:
+    {{- range $ports }}
+    - { name: {{ first . }}, port: {{ last . }}, targetPort: {{ first . }}{{ if eq (first .) "grpc" }}, appProtocol: https{{ end }} }
+    {{- end }}
+{{- if not $isAcceptor }}
+---
+# For clients: any {{ $role }} that is ready.
+apiVersion: v1
+kind: Service
+{{ include "synod.metadata" (list $ (ternary "propose" "read" (eq $role "proposer")) $role) }}
+spec:
+  selector: {{ $selector }}
+  ports:
+    - { name: grpc, port: {{ $port }}, targetPort: grpc, appProtocol: https }
+    {{- range $at, $store := $stores }}
+    - { name: etcd{{ if $at }}-{{ $at }}{{ end }}, port: {{ $store }}, targetPort: etcd{{ if $at }}-{{ $at }}{{ end }} }
+    {{- end }}
+{{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "synod.metadata" (list $ $role $role) }}
+spec:
+  {{- if $isAcceptor }}
+  # What a majority can spare. An acceptor that is lost, waits as a standby, or still copies logs counts as missing.
+  maxUnavailable: {{ div (sub $own.replicas 1) 2 }}
+  {{- else }}
+  # `minAvailable: 1` would hold a node for ever where only one pod is left.
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
+  selector:
+    matchLabels: {{ $selector }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "synod.metadata" (list $ $role $role) }}
+spec:
+  replicas: {{ $own.replicas }}
+  serviceName: {{ $name }}-{{ $role }}s
+  # Ids begin at 1, and so do ordinals.
+  ordinals: { start: 1 }
+  # A new cluster needs all its acceptors at once, and after a power cut nobody waits for a neighbour that is not ready.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: { maxUnavailable: 1 }
+  selector:
+    matchLabels: {{ $selector }}
+  template:
+    {{- include "synod.podMetadata" (list $ $role) | nindent 4 }}
+    spec:
+      {{- include "synod.pod" (list $ $role) | nindent 6 }}
+      {{- if $isHeld }}
+      # The longest that the hook holds a pod: replace.after, and the time to copy the logs.
+      terminationGracePeriodSeconds: 900
+      {{- else }}
+      terminationGracePeriodSeconds: 30
+      {{- end }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector: { matchLabels: {{ $selector }} }
+          {{- if and $isAcceptor $.Values.placement.nodePerAcceptor }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: { matchLabels: {{ $selector }} }
+          {{- end }}
+      {{- if $.Values.placement.zones }}
+      # A volume keeps its pod in its zone. With DoNotSchedule, that pod could never start again once any zone has two pods fewer.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: {{ $selector }} }
+          {{- if $isAcceptor }}
+          nodeTaintsPolicy: Honor
+          {{- else }}
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: {{ $selector }} }
+          {{- end }}
+      {{- end }}
+      containers:
+        - name: {{ $role }}
+          {{- include "synod.container" $ | nindent 10 }}
+          args: [{{ $role }}]
+          env:
+            - name: SYNOD_ID
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            - { name: SYNOD_LISTEN, value: '{{ $host }}:{{ $port }}' }
+            {{- if $own.storage }}
+            # A folder of its own below the mount point, where a file system may keep a lost+found.
+            - { name: SYNOD_DATA, value: /data/synod }
+            {{- end }}
+            {{- with $own.replaceAfter }}
+            - { name: SYNOD_REPLACE_AFTER, value: {{ . }} }
+            {{- end }}
+            {{- if ne $resources.limits.memory $.Values.resources.limits.memory }}
+            - { name: NODE_OPTIONS, value: {{ include "synod.memberHeap" $resources.limits.memory | quote }} }
+            {{- end }}
+            {{- if $isHeld }}
+            - { name: SCALER_HOST, value: {{ $name }}-scaler }
+            - { name: SCALER_PORT, value: '8001' }
+            {{- end }}
+            {{- if $stores }}
+            - { name: SYNOD_ETCD_LISTEN, value: '{{ $host }}:2379' }
+            # The address in the list of members, which clients check against the certificate. Its parts are variables, so that
+            # kustomize can rename them.
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: POD_SERVICE, value: {{ $name }}-learners }
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: SYNOD_ETCD_URL, value: '$(POD_NAME).$(POD_SERVICE).$(POD_NAMESPACE).svc.{{ $.Values.network.domain }}:2379' }
+            {{- end }}
+          envFrom:
+            # The id of the cluster. The pod waits until the Job has made it.
+            - secretRef: { name: {{ $name }}-cluster }
+            - configMapRef: { name: {{ $name }} }
+          ports:
+            {{- range $ports }}
+            - { name: {{ first . }}, containerPort: {{ last . }} }
+            {{- end }}
+            {{- range $at, $store := $stores }}
+            - { name: etcd{{ if $at }}-{{ $at }}{{ end }}, containerPort: {{ $store }} }
+            {{- end }}
+          {{- $probes := include "synod.probes" (list "HTTPS" "/livez") | fromYaml }}
+          {{- /* An acceptor that hangs is of no use to the others, and is not held. */}}
+          {{- range $probes }}{{ if $isHeld }}{{ $_ := set . "terminationGracePeriodSeconds" 30 }}{{ end }}{{ end }}
+          {{- toYaml $probes | nindent 10 }}
+          # A pod is ready once it does its work and the others have found its new address: only then does an update go on.
+          readinessProbe:
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 2
+          {{- if $isHeld }}
+          # It gives up after 30 s without the scaler, so an uninstall ends.
+          lifecycle:
+            preStop: { exec: { command: [synod, may-stop] } }
+          {{- else if not $isAcceptor }}
+          # Clients are sent elsewhere first: the Service forgets a pod some time after it was told to end.
+          lifecycle:
+            preStop: { sleep: { seconds: 3 } }
+          {{- end }}
+          resources: {{ toJson $resources }}
+          volumeMounts:
+            {{- if $own.storage }}
+            - { name: data, mountPath: /data }
+            {{- end }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+      volumes:
+        - {{ include "synod.tlsVolume" (list $ $role) }}
+  {{- if $own.storage }}
+  persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        labels: { app.kubernetes.io/part-of: synod }
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $own.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ $own.storage }} }
+  {{- end }}
+{{- end }}
