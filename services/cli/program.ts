@@ -195,7 +195,7 @@ function valueCommands(program: Command, add: Add, cluster: Cluster): void {
     .option('--decree', 'with fast: decide a decree, which uses only slot 0')
     .option(
       '-f, --file <path>',
-      'read values from a file, one per line (LF or CR LF); - is standard input; --timeout then limits each answer (default 60)',
+      'read values from a file in UTF-8, one per line; - is standard input; --timeout then limits each answer (default 60)',
     )
     .option('--base64', 'values are given and shown as base64')
     .option('--progress', 'also print which acceptors promised and voted, live')

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { decodeFile } from '../../shared/base/text.ts';
 import { CONSOLE_PORT, DEFAULT_PORT_BASE, HOST } from '../../shared/client/local-ports.ts';
 import { commonSettings } from '../../shared/host/settings.ts';
 import { envOf } from '../../shared/process/config/load.ts';
@@ -135,7 +136,7 @@ export function optionsOf(
 function tokenIn(name: string): string {
   let token: string;
   try {
-    token = readFileSync(name, 'utf8').trim();
+    token = decodeFile(readFileSync(name)).trim();
   } catch (error) {
     throw new SynodError('FAILED_PRECONDITION', `the file of --token-file cannot be read: ${messageOf(error)}`);
   }

@@ -3,10 +3,10 @@
  * starts.
  */
 import { createPrivateKey } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { AUTHORITY, authorityIn, fileOf, replace, revokedBy, writeNew } from '../../shared/ops/cert/folder.ts';
-import { certificatesIn, factsOf, DAY_MS } from '../../shared/ops/cert/read.ts';
+import { certificatesIn, factsOf, pemIn, DAY_MS } from '../../shared/ops/cert/read.ts';
 import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
@@ -74,7 +74,7 @@ function isGood(dir: string, name: string, revoked: ReadonlySet<string>): boolea
     const chain = certificatesIn(fileOf(dir, name, 'crt'));
     const authorities = certificatesIn(fileOf(dir, AUTHORITY, 'crt'));
     return (
-      chain[0].checkPrivateKey(createPrivateKey(readFileSync(fileOf(dir, name, 'key')))) &&
+      chain[0].checkPrivateKey(createPrivateKey(pemIn(fileOf(dir, name, 'key')) ?? '')) &&
       chain.some((each) => authorities.some(({ publicKey }) => each.verify(publicKey))) &&
       !revoked.has(serialLine(chain[0].serialNumber)) &&
       factsOf(chain[0]).until.getTime() - Date.now() > LEFT_MS_MIN

@@ -18,8 +18,10 @@ import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { NEW_LEARNERS, START_WITH, USUAL } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
+import { decodeFile } from '../../shared/base/text.ts';
 import { newId } from '../../shared/process/clock.ts';
 import {
+  holdsData,
   inodeOf,
   isThere,
   makeFolder,
@@ -206,7 +208,7 @@ export function noteRun(folder: string): void {
 /** What cluster.json says; undefined if it cannot be read. `claimFolder` says why. */
 export function keptIn(folder: string): Kept | undefined {
   try {
-    return KEPT.parse(JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8')));
+    return KEPT.parse(JSON.parse(decodeFile(readFileSync(join(folder, 'cluster.json')))));
   } catch {
     return undefined;
   }
@@ -231,6 +233,7 @@ function noteIn(folder: string): string {
  * monitor`.
  */
 const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|cluster\.json\.tmp|never-ready(\.tmp)?|prometheus)$/;
+const MEMBER = /^(acceptor|learner)-\d+$/;
 
 /** The id of the cluster in the folder, undefined if there is none yet. */
 function readCluster(folder: string, shape: Shape, quorum: string): string | undefined {
@@ -239,8 +242,10 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   };
   const file = join(folder, 'cluster.json');
   if (!existsSync(file)) {
-    const others = listFolder(folder, refuse).filter((name) => !isNoMatter(name) && !OWN.test(name));
-    const members = others.filter((name) => /^(acceptor|learner)-\d+$/.test(name));
+    const names = listFolder(folder, refuse).filter((name) => !isNoMatter(name) && !OWN.test(name));
+    const others = names.filter((name) => !MEMBER.test(name));
+    // An empty one is the mount point of a new volume.
+    const members = names.filter((name) => MEMBER.test(name) && holdsData(join(folder, name)));
     for (const name of members) requireComplete(join(folder, name));
     if (members.length > 0)
       refuse(
@@ -256,7 +261,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   }
   let found: unknown;
   try {
-    found = JSON.parse(readFileSync(file, 'utf8'));
+    found = JSON.parse(decodeFile(readFileSync(file)));
   } catch (error) {
     refuse(
       `has a cluster.json that cannot be read (${messageOf(error)}); put back a good copy or choose another with --data.`,

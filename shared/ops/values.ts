@@ -4,12 +4,13 @@ import { constants, openSync, readFileSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../base/errors.ts';
+import { decodeFile } from '../base/text.ts';
 import { UsageError } from './usage.ts';
-import { showText } from './text.ts';
+import { showName, showText } from './text.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;
-/** Bytes of a line with what is read behind it: the base64 of the largest value fits. */
+/** Bytes of a line that is not at its end yet: the base64 of the largest value fits. */
 const LINE_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The text of bytes that are UTF-8, otherwise undefined. */
@@ -46,7 +47,8 @@ export function parseValue(given: string | Uint8Array, base64: boolean): Uint8Ar
 
 function parseBase64(given: string): Uint8Array {
   const bytes = Buffer.from(given, 'base64');
-  if (bytes.toString('base64').replaceAll('=', '') !== given.trim().replaceAll('=', ''))
+  // The program base64 breaks its lines.
+  if (bytes.toString('base64').replaceAll('=', '') !== given.trim().replaceAll(/[=\r\n]/g, ''))
     throw new UsageError(`${JSON.stringify(given)} is not base64 (--base64)`);
   return bytes;
 }
@@ -62,21 +64,47 @@ export async function bytesOfFile(path: string): Promise<Buffer> {
   }
 }
 
-/** The lines of a file, as bytes. A line ends at LF or CR LF, which are not part of it; behind the last one is no further line. */
-export async function linesOfFile(path: string): Promise<Uint8Array[]> {
-  const { lines, rest } = split(await bytesOfFile(path));
-  return rest.length === 0 ? lines : [...lines, rest];
+/** The text of a file or of a line, which is at this place. Throws UsageError. */
+export function textAt(bytes: Uint8Array, place: string): string {
+  try {
+    return decodeFile(bytes);
+  } catch (error) {
+    throw new UsageError(`${place}: ${messageOf(error)}; give values that are no text in base64 (--base64)`);
+  }
 }
 
-/** The lines of a stream as they come, as bytes; they end as in a file. Throws UsageError for a line that no value can be. */
-export async function* linesOf(input: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array, void, undefined> {
+/** The lines of the file of `--file`, as `linesOf` has them. */
+export async function linesOfFile(path: string): Promise<Uint8Array[]> {
+  const lines: Uint8Array[] = [];
+  for await (const line of linesOf([await bytesOfFile(path)], showName(path))) lines.push(line);
+  return lines;
+}
+
+type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;
+
+/**
+ * The lines of a text as they come, in UTF-8, without byte-order marks and without the empty lines at its end. Throws
+ * UsageError for a line that is no text, or longer than any value.
+ */
+export async function* linesOf(input: Chunks, name = 'standard input'): AsyncGenerator<Uint8Array, void, undefined> {
+  let [read, given] = [0, 0];
+  for await (const line of rawLinesOf(input)) {
+    const text = textAt(line, `line ${++read} of ${name}`);
+    if (text === '') continue;
+    while (++given < read) yield new Uint8Array(0);
+    yield Buffer.from(text);
+  }
+}
+
+/** A line ends at LF or CR LF, which are not part of it. */
+async function* rawLinesOf(input: Chunks): AsyncGenerator<Uint8Array, void, undefined> {
   /** Pieces of the line that is not at its end yet. */
   let pieces: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of input) {
+    if (bytes > LINE_BYTES_MAX) throw new UsageError(`a line is longer than ${LINE_BYTES_MAX} bytes`);
     pieces.push(Buffer.from(chunk));
     bytes += chunk.length;
-    if (bytes > LINE_BYTES_MAX) throw new UsageError(`a line is longer than ${LINE_BYTES_MAX} bytes`);
     if (!(pieces.at(-1)?.includes(LF) ?? false)) continue;
     const { lines, rest } = split(Buffer.concat(pieces));
     yield* lines;

@@ -351,6 +351,7 @@ describe('on disk', () => {
   test('a folder of something else is refused', async () => {
     const data = newFolder();
     mkdirSync(join(data, 'acceptor-1'));
+    writeFileSync(join(data, 'acceptor-1', 'identity.json'), '{}');
     await expect(startCluster({ data })).rejects.toThrow('has acceptor-1 but no embedded.json');
     writeFileSync(join(data, 'embedded.json'), '{}');
     await expect(startCluster({ data })).rejects.toThrow('embedded.json cannot be read: cluster: ');

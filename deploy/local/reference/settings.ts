@@ -10,7 +10,7 @@ import type { Meta } from '../../../shared/process/config/values.ts';
 import { code, page, table } from './markdown.ts';
 
 const HEAD = [
-  'Each program reads flags, then environment variables, then a YAML file (`--config FILE` or `SYNOD_CONFIG`); the first that has a setting wins. `trim.holders` is the flag `--trim-holders`, the variable `SYNOD_TRIM_HOLDERS`, and `trim.holders: 2` in the file, nested or not. A value means the same in all three, so a name such as `1234e5678` needs no quotes.',
+  'Each program reads flags, then environment variables, then a YAML file (`--config FILE` or `SYNOD_CONFIG`); the first that has a setting wins. `trim.holders` is the flag `--trim-holders`, the variable `SYNOD_TRIM_HOLDERS`, and `trim.holders: 2` in the file, nested or not. A value means the same in all three, so a name such as `1234e5678` needs no quotes. The file is in UTF-8. Nothing in it is expanded, so `~/x` and `${HOME}` are refused, as are `null` without quotes and a setting that is given twice.',
   'Durations and sizes need a unit: `400ms`, `5s`, `64MiB`. Addresses that differ only in their number can be a range: `1-3=acceptor-*.example:7101`. A program with wrong settings names all of them, and exits with code 78.',
   '`cluster`, `quorum` and the ids in `acceptors` must be the same for all roles, or they refuse one another.',
 ];

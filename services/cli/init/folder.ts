@@ -14,7 +14,7 @@ import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quoru
 import { makeFolder, replaceFile } from '../../../shared/process/files.ts';
 import { shellText } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { textIn } from '../../../shared/ops/cert/read.ts';
+import { pemIn, textIn } from '../../../shared/ops/cert/read.ts';
 import { addressesOf, isOnLoopback, membersOf } from './members.ts';
 import type { Member } from './members.ts';
 import { OPERATOR, RECORD } from './site.ts';
@@ -83,7 +83,7 @@ export class Folder implements Site {
   read(name: string): Promise<Files> {
     const folder = name === RECORD ? this.#dir : this.where(name);
     const found = FILES.flatMap((file) => {
-      const text = textIn(join(folder, file));
+      const text = (file === 'init.json' ? textIn : pemIn)(join(folder, file));
       return text === undefined ? [] : [[file, text] as const];
     });
     const files = Object.fromEntries(found);
@@ -193,7 +193,7 @@ function nameOf({ role, id }: Member): string {
 
 /** The text of a file of variables with these set, or without those that are undefined. Other lines stay. */
 function withSettings(text: string, settings: Readonly<Record<string, string | undefined>>): string {
-  let lines = text.trimEnd().split('\n');
+  let lines = text.trimEnd().split(/\r?\n/);
   for (const [name, value] of Object.entries(settings)) {
     const at = lines.findIndex((line) => line.startsWith(`${name}=`));
     lines = lines.filter((line) => !line.startsWith(`${name}=`));

@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../../shared/base/errors.ts';
+import { decodeFile } from '../../../shared/base/text.ts';
 import type { StorePlace } from '../../../shared/client/store/client.ts';
 import { PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
 import { ROOT } from '../../../shared/kv/rights.ts';
@@ -10,13 +11,13 @@ import type { Io } from '../io.ts';
 
 const WHY = 'the source had login on, and its passwords cannot be copied';
 
-/** What `--root-password-file` holds, without its line end; undefined without the flag. Throws UsageError. */
+/** What `--root-password-file` holds, without the line ends behind it; undefined without the flag. Throws UsageError. */
 export async function givenPassword(file: string | undefined, io: Io): Promise<string | undefined> {
   if (file === undefined) return undefined;
-  const bytes = await (file === '-' ? buffer(io.input) : readFile(file)).catch((error: unknown) => {
+  const text = await (file === '-' ? buffer(io.input) : readFile(file)).then(decodeFile).catch((error: unknown) => {
     throw new UsageError(`--root-password-file ${file} cannot be read: ${messageOf(error)}`);
   });
-  return checked(bytes.toString().replace(/\r?\n$/, ''));
+  return checked(text.replace(/[\r\n]+$/, ''));
 }
 
 /** Asks at the terminal. A password with which this command logs in as root is the default, so scripts that give one need nothing more. */

@@ -2,7 +2,15 @@
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { signalsHeard } from '../io.ts';
 import type { Io } from '../io.ts';
-import { bytesOfFile, jsonValue, leaseText, parseValue, showValue, textOf } from '../../../shared/ops/values.ts';
+import {
+  bytesOfFile,
+  jsonValue,
+  leaseText,
+  parseValue,
+  showValue,
+  textAt,
+  textOf,
+} from '../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { showLine, showName } from '../../../shared/ops/text.ts';
 
@@ -48,13 +56,18 @@ export async function givenValue(
     const bytes = await bytesOfFile(file);
     // The file may be a pipe.
     await signalsHeard();
-    return readBytes(bytes, formOf(form));
+    return valueIn(bytes, formOf(form), `the file ${file} (--file)`);
   }
   if (file === undefined && !io.piped)
     throw new UsageError('give a VALUE, or --file F, or the value on standard input');
   const parts: Uint8Array[] = [];
   for await (const part of io.input) parts.push(Buffer.from(part));
-  return readBytes(Buffer.concat(parts), formOf(form));
+  return valueIn(Buffer.concat(parts), formOf(form), 'standard input');
+}
+
+/** Digits are text. A value itself may be any bytes, and keeps them all. */
+function valueIn(bytes: Uint8Array, form: Form, place: string): Uint8Array {
+  return form === 'text' ? bytes : readBytes(textAt(bytes, place), form);
 }
 
 /** A key on one line. Like other names, it is in quotes if it has a space at either end. */

@@ -1,8 +1,7 @@
 /** The console's port: HTTP or HTTPS, and the certificates of its users. */
-import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import type { TlsOptions, TLSSocket } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { certificatesIn } from '../../../shared/ops/cert/read.ts';
 import { FULL_HANDSHAKES } from '../../../shared/rpc/server/handshakes.ts';
 import { HttpServer } from '../../../shared/rpc/http.ts';
 import type { HttpOptions } from '../../../shared/rpc/http.ts';
@@ -79,6 +78,6 @@ export function usersOf(https: Https | undefined, env: Setting['env']): Certifie
   if (https?.users === undefined) return undefined;
   const identities = new Identities(https.users.cluster, https.users.idForm);
   const { SYNOD_TLS_CERT: own, SYNOD_USER: user } = env;
-  const caller = own === undefined ? '' : identities.read(new X509Certificate(readFileSync(own)).subjectAltName);
+  const caller = own === undefined ? '' : identities.read(certificatesIn(own)[0].subjectAltName);
   return { identities, admitsReaders: user === undefined && typeof caller !== 'string' && caller.role === 'reader' };
 }

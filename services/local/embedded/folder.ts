@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { decodeFile } from '../../../shared/base/text.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { commonSettings } from '../../../shared/host/settings.ts';
 import { holdsData, replaceFile } from '../../../shared/process/files.ts';
@@ -60,7 +61,9 @@ function newIdentity({ acceptors = USUAL.acceptor, learners = USUAL.learner }: C
 function identityIn(folder: string, options: ClusterOptions): Identity {
   const file = join(folder, FILE);
   if (!existsSync(file)) {
-    const foreign = readdirSync(folder).find((name) => /^(acceptor|learner)-\d+$/.test(name));
+    const foreign = readdirSync(folder).find(
+      (name) => /^(acceptor|learner)-\d+$/.test(name) && holdsData(join(folder, name)),
+    );
     if (foreign !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
@@ -118,7 +121,7 @@ function writeIdentity(folder: string, what: Identity): void {
 
 function read(file: string): Identity {
   try {
-    return identity.parse(JSON.parse(readFileSync(file, 'utf8')));
+    return identity.parse(JSON.parse(decodeFile(readFileSync(file))));
   } catch (error) {
     const why =
       error instanceof z.ZodError

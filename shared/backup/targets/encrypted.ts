@@ -11,6 +11,7 @@
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { messageOf, SynodError } from '../../base/errors.ts';
+import { decodeFile } from '../../base/text.ts';
 import { inPieces } from './pieces.ts';
 import type { Content, Target } from './port.ts';
 
@@ -29,9 +30,11 @@ export interface Key {
 
 /** Only random digits are taken: a password could be guessed by whoever has the backup. */
 export async function readKey(file: string): Promise<Key> {
-  const text = await readFile(file, 'latin1').catch((error: unknown) => {
-    throw new SynodError('FAILED_PRECONDITION', `cannot read the key of the backup: ${messageOf(error)}`);
-  });
+  const text = await readFile(file)
+    .then(decodeFile)
+    .catch((error: unknown) => {
+      throw new SynodError('FAILED_PRECONDITION', `cannot read the key of the backup: ${messageOf(error)}`);
+    });
   if (!/^\s*[0-9a-f]{64}\s*$/i.test(text))
     throw new SynodError(
       'INVALID_ARGUMENT',

@@ -9,7 +9,7 @@ import type { NewFile } from '../../process/files.ts';
 import { revokedIn } from '../../rpc/tls/revoked.ts';
 import { UsageError } from '../usage.ts';
 import { isMemberName } from './names.ts';
-import { certificatesIn, clusterOf, factsOf, textIn } from './read.ts';
+import { certificatesIn, clusterOf, factsOf, pemIn, textIn } from './read.ts';
 import type { Pair } from './x509.ts';
 
 /** The name of the authority's own files. */
@@ -26,7 +26,7 @@ export function fileOf(dir: string, name: string, kind: 'crt' | 'key'): string {
  */
 export function authorityIn(dir: string): { readonly authority: Pair; readonly cluster: string } {
   const [path, keyPath] = [fileOf(dir, AUTHORITY, 'crt'), fileOf(dir, AUTHORITY, 'key')];
-  const [certificate, key] = [textIn(path), textIn(keyPath)];
+  const [certificate, key] = [pemIn(path), pemIn(keyPath)];
   if (certificate === undefined || key === undefined)
     throw new SynodError(
       'NOT_FOUND',
@@ -49,7 +49,7 @@ export function clusterIn(dir: string): string {
 /** What the authority's file lists as revoked; nothing without that file. */
 export function revokedBy(dir: string): Set<string> {
   const path = fileOf(dir, AUTHORITY, 'crt');
-  return new Set(revokedIn(textIn(path) ?? '', path));
+  return new Set(revokedIn(pemIn(path) ?? '', path));
 }
 
 /** Adds to that list what it lacks of these lines. */

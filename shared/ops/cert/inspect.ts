@@ -9,7 +9,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isSignedBy, SOON_DAYS } from '../../rpc/tls/chain.ts';
 import { isRevoked, shownOf } from '../../rpc/tls/revoked.ts';
 import { revokedBy } from './folder.ts';
-import { certificatesIn, DAY_MS, dayText, factsOf, subjectText, textIn } from './read.ts';
+import { certificatesIn, DAY_MS, dayText, factsOf, pemIn, subjectText } from './read.ts';
 import type { Facts } from './read.ts';
 
 export interface Report extends Facts {
@@ -29,7 +29,7 @@ export interface Report extends Facts {
 export function inspect(file: string, now = new Date()): Report[] {
   const all = certificatesIn(file);
   const caFile = join(dirname(file), 'ca.crt');
-  const authorities = textIn(caFile) === undefined ? [] : certificatesIn(caFile);
+  const authorities = pemIn(caFile) === undefined ? [] : certificatesIn(caFile);
   const revoked = revokedBy(dirname(file));
   return all.map((certificate, at) => {
     const facts = factsOf(certificate);
@@ -64,7 +64,7 @@ function timeWarnings({ from, until }: Facts, now: Date): string[] {
 function keyBeside(file: string, certificate: X509Certificate): { file: string; fault?: string } | undefined {
   const path = join(dirname(file), `${basename(file).replace(/\.[^.]+$/, '')}.key`);
   try {
-    const text = textIn(path);
+    const text = pemIn(path);
     if (text === undefined) return undefined;
     if (certificate.checkPrivateKey(createPrivateKey(text))) return { file: path };
     return { file: path, fault: `${path} is the key of another certificate` };

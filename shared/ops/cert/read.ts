@@ -3,6 +3,8 @@ import { namesIn } from '../../rpc/tls/identity.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { decodeFile } from '../../base/text.ts';
+import { pemText } from '../../rpc/tls/pem.ts';
 import { ipText } from './names.ts';
 
 /** What a certificate says, in the words of Synod. */
@@ -18,13 +20,22 @@ export const DAY_MS = 86_400_000;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** The text of a file; undefined where there is none. Throws FAILED_PRECONDITION for one that cannot be read. */
-export function textIn(path: string): string | undefined {
+export function textIn(
+  path: string,
+  decode: (bytes: Uint8Array, name: string) => string = decodeFile,
+): string | undefined {
   try {
-    return readFileSync(path, 'utf8');
+    return decode(readFileSync(path), path);
   } catch (error) {
+    if (error instanceof SynodError) throw error;
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw new SynodError('FAILED_PRECONDITION', `${path} cannot be read: ${messageOf(error)}`);
   }
+}
+
+/** The same for a PEM file. */
+export function pemIn(path: string): string | undefined {
+  return textIn(path, pemText);
 }
 
 /**
@@ -32,7 +43,7 @@ export function textIn(path: string): string | undefined {
  * has none.
  */
 export function certificatesIn(path: string): [X509Certificate, ...X509Certificate[]] {
-  const text = textIn(path);
+  const text = pemIn(path);
   if (text === undefined) throw new SynodError('NOT_FOUND', `there is no file ${path}`);
   const [first, ...others] = text.match(CERTIFICATE) ?? [];
   if (first === undefined) throw new SynodError('FAILED_PRECONDITION', `${path} has no certificate in PEM form`);

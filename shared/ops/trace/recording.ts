@@ -11,6 +11,7 @@ import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { decodeFile } from '../../base/text.ts';
 import { memberName } from '../../client/trace-merge.ts';
 import type { Traced } from '../../client/trace-merge.ts';
 import { BALLOT_ZERO, CLASSIC, FAST, INHERITED, formatBallot } from '../../paxos/ballot.ts';
@@ -35,7 +36,7 @@ export interface Recording {
   readonly skipped: number;
 }
 
-export const RECORDING_LIMITS = { events: 200_000, remarks: 10_000, lineChars: 65_536 } as const;
+export const RECORDING_LIMITS = { events: 200_000, remarks: 10_000, lineBytes: 65_536 } as const;
 
 /** An event with its fields, those that say nothing left out. Ballots, members and values as everywhere in synodctl. */
 export function jsonLine(event: Traced): string {
@@ -188,11 +189,12 @@ export async function readRecording(path: string, eventsMax: number = RECORDING_
   };
   for await (const { line, isWhole } of linesOf(path)) {
     number++;
-    if (line.trim() === '') continue;
     try {
-      if (line.length > RECORDING_LIMITS.lineChars)
-        throw new Error(`it is longer than ${String(RECORDING_LIMITS.lineChars)} characters`);
-      const read = readLine(line);
+      if (line.length > RECORDING_LIMITS.lineBytes)
+        throw new Error(`it is longer than ${String(RECORDING_LIMITS.lineBytes)} bytes`);
+      const text = decodeFile(line);
+      if (text.trim() === '') continue;
+      const read = readLine(text);
       if ('kind' in read) events.push(read);
       else if ('remark' in read) remarks.push(read);
       else dropped += read.dropped;
@@ -216,17 +218,18 @@ function noRecording(path: string, why: string): SynodError {
 }
 
 /** Ends after a line that is too long, without reading all of it. */
-async function* linesOf(path: string): AsyncGenerator<{ line: string; isWhole: boolean }> {
+async function* linesOf(path: string): AsyncGenerator<{ line: Buffer; isWhole: boolean }> {
+  // One character for each byte, since a chunk may end inside a letter.
   let rest = '';
   try {
-    for await (const chunk of createReadStream(path, 'utf8') as AsyncIterable<string>) {
+    for await (const chunk of createReadStream(path, 'latin1') as AsyncIterable<string>) {
       const lines = (rest + chunk).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) yield { line, isWhole: true };
-      if (rest.length > RECORDING_LIMITS.lineChars) break;
+      for (const line of lines) yield { line: Buffer.from(line, 'latin1'), isWhole: true };
+      if (rest.length > RECORDING_LIMITS.lineBytes) break;
     }
   } catch (error) {
     throw new SynodError('NOT_FOUND', `the recording ${showName(path)} cannot be read: ${messageOf(error)}`);
   }
-  yield { line: rest, isWhole: false };
+  yield { line: Buffer.from(rest, 'latin1'), isWhole: false };
 }

@@ -9,6 +9,7 @@ import type * as Yaml from 'yaml';
 import type { z } from 'zod';
 import { distance } from 'fastest-levenshtein';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { decodeFile } from '../../base/text.ts';
 import type { Meta } from './values.ts';
 
 export interface LoadOptions {
@@ -20,7 +21,7 @@ export interface LoadOptions {
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Reads a file named by `--config`. Default: from the disk. */
-  readonly readFile?: (path: string) => string;
+  readonly readFile?: (path: string) => Uint8Array;
 }
 
 export type Loaded<T> =
@@ -57,12 +58,18 @@ export function loadConfig<S extends z.ZodObject>(schema: S, options: LoadOption
   if (flags === 'help') return { kind: 'help', text: helpText(schema, options) };
 
   const fileName = flags.get(CONFIG)?.text ?? options.env['SYNOD_CONFIG'];
-  const file = fileName === undefined ? new Map<string, Given>() : readYaml(fileName, keys, options, faults);
+  const inFile: string[] = [];
+  const file = fileName === undefined ? new Map<string, Given>() : readYaml(fileName, keys, options, inFile);
+  // What the file was meant to set would be reported as missing.
+  if (inFile.length > 0) throw new ConfigError(options.name, [...faults, ...inFile]);
   const given = new Map<string, Given>();
   for (const key of keys) {
     const env = options.env[envOf(key)];
     const found = flags.get(key) ?? (env === undefined ? undefined : { text: env, from: envOf(key) }) ?? file.get(key);
-    if (found !== undefined) given.set(key, found);
+    if (found === undefined) continue;
+    given.set(key, found);
+    if (HOME.test(found.text))
+      faults.push(`${found.from} begins with ~, which only a shell expands: write the whole path`);
   }
   const result = schema.safeParse(Object.fromEntries([...given].map(([key, { text }]) => [key, text])));
   if (!result.success) faults.push(...result.error.issues.map((issue) => faultOf(issue, given, schema)));
@@ -86,6 +93,16 @@ export function envOf(key: string): string {
 }
 
 const CONFIG = 'config';
+const HOME = /^~(?:\/|$)/;
+/** `${NAME}` anywhere, or `$NAME` as the value or as the first folder of a path. */
+const VARIABLE = /\$\{\w[^}]*\}|^\$[A-Z_]+(?:\/|$)/;
+/** Other readers of YAML take these words for no value at all. In quotes, they are text. */
+const NULL: Yaml.ScalarTag = {
+  tag: 'tag:yaml.org,2002:null',
+  default: true,
+  test: /^(?:~|null|Null|NULL)$/,
+  resolve: () => null,
+};
 
 function readFlags(
   argv: readonly string[],
@@ -134,22 +151,34 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
   const out = new Map<string, Given>();
   let root: unknown;
   try {
-    const content = (options.readFile ?? ((path: string) => readFileSync(path, 'utf8')))(name);
+    const content = decodeFile((options.readFile ?? readFileSync)(name));
     // All values are texts, as in flags: 1234e5678 is a name here, and no number. Warnings would quote the file.
-    root = yaml().parse(content, { schema: 'failsafe', logLevel: 'error' });
+    root = yaml().parse(content, { schema: 'failsafe', customTags: [NULL], logLevel: 'error' });
   } catch (error) {
     faults.push(`the file of --config, ${name}, cannot be read: ${whyUnreadable(error)}`);
     return out;
   }
-  if (root === null || root === undefined) return out;
+  if (root === null || root === '') return out;
   if (!isMap(root)) {
     faults.push(`the file of --config, ${name}, must hold settings as name: value`);
     return out;
   }
+  const set = (key: string, value: unknown): void => {
+    const [text, from] = [yamlText(value), `${name}: ${key}`];
+    if (out.has(key)) faults.push(`${from} is given twice, nested and with dots`);
+    else if (value === null) faults.push(`${from} is null: give it a value, or remove it`);
+    else if (VARIABLE.test(text))
+      faults.push(`${from} names a variable, and none is expanded here: write its value, or set ${envOf(key)}`);
+    out.set(key, { text, from });
+  };
   const visit = (path: string, value: unknown): void => {
-    if (keys.includes(path)) out.set(path, { text: yamlText(value), from: `${name}: ${path}` });
-    else if (isMap(value) && keys.some((key) => key.startsWith(`${path}.`)))
-      for (const [name, inner] of Object.entries(value)) visit(`${path}.${name}`, inner);
+    // Some names are both a setting and a section: http, and http.insecure.
+    const isSection = keys.some((key) => key.startsWith(`${path}.`));
+    // Its lines may all be comments.
+    if (isSection && value === '') return;
+    if (isSection && isMap(value)) for (const [name, inner] of Object.entries(value)) visit(`${path}.${name}`, inner);
+    else if (keys.includes(path)) set(path, value);
+    else if (isSection) faults.push(`${name}: ${path} is a section: it must hold settings as name: value`);
     else faults.push(`${name}: ${path} is not a setting${suggest(path, keys)}`);
   };
   for (const [key, value] of Object.entries(root)) visit(key, value);

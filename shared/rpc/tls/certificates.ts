@@ -13,6 +13,7 @@ import { canSignInTls13, countDamaged, endOfChain, hasHugeUsages, isValidNow, le
 import { serialsInCrl } from './crl.ts';
 import { callerContext, shakeHands } from './handshake.ts';
 import type { Secure } from './handshake.ts';
+import { pemText } from './pem.ts';
 import { isRevoked, revokedIn, serialLine, shownOf, soundLines } from './revoked.ts';
 import type { Shown } from './revoked.ts';
 import { faultInHandshake, TOO_SLOW } from './trial.ts';
@@ -268,10 +269,12 @@ export class Certificates {
         throw new SynodError(code, `the file of ${setting} cannot be read: ${messageOf(error)}`);
       }
     };
+    const pem = (file: string, setting: string): Buffer =>
+      Buffer.from(pemText(read(file, setting), `${file} (${setting})`));
     const { files } = this.#options;
     const { section = 'tls' } = files;
-    const ca = files.ca === undefined ? Buffer.from(rootCertificates.join('\n')) : read(files.ca, `${section}.ca`);
-    const clientsCa = files.clientsCa === undefined ? ca : read(files.clientsCa, 'tls.clients.ca');
+    const ca = files.ca === undefined ? Buffer.from(rootCertificates.join('\n')) : pem(files.ca, `${section}.ca`);
+    const clientsCa = files.clientsCa === undefined ? ca : pem(files.clientsCa, 'tls.clients.ca');
     checkAuthorities(ca, files.ca, old?.ca);
     checkAuthorities(clientsCa, files.clientsCa, old?.clientsCa);
     const revoked = new Set([
@@ -282,7 +285,7 @@ export class Certificates {
     if (files.cert === undefined && files.key === undefined) return { ca, clientsCa, revoked, own: undefined };
     if (files.cert === undefined || files.key === undefined)
       throw refusal('a certificate (tls.cert) and its key (tls.key) belong together, and only one is given');
-    const [cert, key] = [read(files.cert, `${section}.cert`), read(files.key, `${section}.key`)];
+    const [cert, key] = [pem(files.cert, `${section}.cert`), pem(files.key, `${section}.key`)];
     const x509 = certificateOf(cert, files.cert);
     const wrong = this.#options.check?.(x509);
     if (wrong !== undefined) throw refusal(`${ownIn(files)} is not for this process: ${wrong}`);
@@ -292,6 +295,9 @@ export class Certificates {
       throw refusal(
         `the key in ${named(files, 'key')} is encrypted, and Synod takes no passphrase: decrypt it with openssl pkey`,
       );
+    // An empty one may be being written, like one that does not fit.
+    if (key.length > 0 && !key.includes('PRIVATE KEY-----'))
+      throw refusal(`${named(files, 'key')} holds no private key in PEM`);
     try {
       createSecureContext({ cert, key });
       // OpenSSL compares the two only if they are of one algorithm.
@@ -354,8 +360,6 @@ function certificateOf(pem: Buffer, file: string): X509Certificate {
   } catch (error) {
     throw refusal(`${file} holds no certificate in PEM: ${messageOf(error)}`);
   }
-  if (!pem.includes('-----BEGIN '))
-    throw refusal(`${file} holds no certificate in PEM, but one in DER: convert it with openssl x509 -inform der`);
   if (countDamaged(pem) > 0)
     throw refusal(
       `${file} holds a certificate that is damaged or cut off, and TLS would ignore those after it: remove or replace it`,

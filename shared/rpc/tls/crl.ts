@@ -2,6 +2,7 @@
  * Reads the serial numbers in a certificate revocation list (RFC 5280, section 5.1). As in etcd, the file is believed:
  * neither its signature nor its dates count, so a list that nobody renews does not shut all clients out.
  */
+import { decodeFile } from '../../base/text.ts';
 
 const [INTEGER, SEQUENCE, UTC_TIME, GENERALIZED_TIME] = [0x02, 0x30, 0x17, 0x18];
 const PEM = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
@@ -13,7 +14,8 @@ interface Element {
 
 /** In hexadecimal. The file has one list in DER, or any number in PEM. Throws for anything else. */
 export function serialsInCrl(file: Buffer): string[] {
-  const text = file.toString('latin1');
+  // DER begins with this tag.
+  const text = file[0] === SEQUENCE ? file.toString('latin1') : decodeFile(file);
   const lists = [...text.matchAll(PEM)].map(([, base64 = '']) => Buffer.from(base64, 'base64'));
   if (lists.length < text.split('-----BEGIN X509 CRL').length - 1) throw new Error('it is cut off');
   return (lists.length === 0 ? [file] : lists).flatMap(serialsIn);

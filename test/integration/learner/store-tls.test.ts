@@ -23,6 +23,7 @@ import { getPage } from '../../support/page.ts';
 import { freePorts } from '../../support/ports.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
+import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-store-tls-'));
 const at = (...names: string[]): string => join(folder, ...names);
@@ -232,6 +233,14 @@ test('a renewed Secret brings another certificate, and revokes a client that is 
   expect(staying.destroyed).toBe(false);
   for (const socket of [staying, later]) socket.destroy();
   expect(serialsInCrl(read('crl.pem'))).toEqual(serialsInCrl(read('crl.der')));
+});
+
+test.each(ORDINARY)('a revocation list with %s revokes the same', (_, save) => {
+  expect(serialsInCrl(save(`Our list\n${read('crl.pem').toString()}`))).toEqual(serialsInCrl(read('crl.der')));
+});
+
+test.each(OTHER_ENCODINGS)('a revocation list in %s is refused for that', (_, save) => {
+  expect(() => serialsInCrl(save(read('crl.pem').toString()))).toThrow(NO_UTF8);
 });
 
 test('what is no whole revocation list is refused', () => {

@@ -7,6 +7,7 @@ import { afterAll, describe, expect, test } from '@jest/globals';
 import { openTarget } from '../../../shared/backup/target.ts';
 import { CHUNK_BYTES, HEADER_BYTES, TAG_BYTES } from '../../../shared/backup/targets/encrypted.ts';
 import { bytesOf, testTarget } from '../../support/targets.ts';
+import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-targets-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -14,7 +15,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 let count = 0;
 const newPath = (): string => join(root, String(++count));
 
-function fileWith(text: string): string {
+function fileWith(text: string | Buffer): string {
   const path = newPath();
   writeFileSync(path, text);
   return path;
@@ -125,6 +126,15 @@ describe('with a key', () => {
     expect((await read(folder, fileWith(DIGITS.toUpperCase()))).equals(plain)).toBe(true);
     writeFileSync(join(folder, 'file'), 'in the clear');
     await expect(read(folder, keyFile)).rejects.toMatchObject(error('FAILED_PRECONDITION', 'is not encrypted'));
+  });
+
+  test.each(ORDINARY)('a key with %s is the same key', async (_, save) => {
+    const { folder } = await written();
+    expect((await read(folder, fileWith(save(`${DIGITS}\n`)))).equals(plain)).toBe(true);
+  });
+
+  test.each(OTHER_ENCODINGS)('a key in %s is refused for that', async (_, save) => {
+    await expect(openTarget(newPath(), { keyFile: fileWith(save(DIGITS)) })).rejects.toThrow(NO_UTF8);
   });
 
   test('a file without a key is refused, and not quoted', async () => {

@@ -58,6 +58,7 @@ import {
 import type { FakeLearner, FakeProposer } from '../../support/fake-roles.ts';
 import { firstOf, nextOf } from '../../support/configurations.ts';
 import { IDENTITY as JOURNAL, open as openJournalOn } from '../journal/support.ts';
+import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 let log: FakeLog;
 let proposer: FakeProposer;
@@ -177,18 +178,26 @@ describe('propose', () => {
     expect(log.texts()).toEqual(['a', 'b', 'c', 'd', 'e', 'fg']);
   });
 
-  test('bytes of a line are proposed as they are, whether they are text or not', async () => {
-    const given = Buffer.from('caf\xe9\n\xff\xfe\r\nend', 'latin1');
-    const file = fileOf(given);
-    const fromInput = await synodctl(['propose'], {
-      piped: true,
-      input: lines(given.subarray(0, 4), given.subarray(4)),
-    });
-    const fromFile = await synodctl(['propose', '--file', file]);
-    expect([fromInput.code, fromFile.code]).toEqual([0, 0]);
-    const chosen = log.values.map((value) => Buffer.from(value).toString('latin1'));
-    expect(chosen).toEqual(['caf\xe9', '\xff\xfe', 'end', 'caf\xe9', '\xff\xfe', 'end']);
-    expect(fromInput.out[0]).toMatch(/ base64:Y2Fm6Q==$/);
+  test.each(ORDINARY)('lines with %s are the same values, from a file and from standard input', async (_, save) => {
+    const given = save('café\n b \n');
+    const fromFile = await synodctl(['propose', '--file', fileOf(given)]);
+    const input = lines(given.subarray(0, 2), given.subarray(2));
+    const fromInput = await synodctl(['propose'], { piped: true, input });
+    expect([fromFile.code, fromInput.code, log.texts()]).toEqual([0, 0, ['café', ' b ', 'café', ' b ']]);
+  });
+
+  test.each(OTHER_ENCODINGS)('lines in %s are refused, with the encoding', async (_, save) => {
+    const given = save('a\nb\n');
+    const fromFile = await synodctl(['propose', '--file', fileOf(given)]);
+    const fromInput = await synodctl(['propose'], { piped: true, input: lines(given) });
+    expect(fromFile).toMatchObject({ code: 2, err: [expect.stringMatching(`line 1 of .*values: ${NO_UTF8}`)] });
+    expect(fromInput).toMatchObject({ code: 1, err: [expect.stringContaining(`of standard input: ${NO_UTF8}`)] });
+    expect(log.texts()).toEqual([]);
+  });
+
+  test('bytes that are no text are given in base64', async () => {
+    expect((await synodctl(['propose', '--base64', '--file', fileOf('\uFEFFY2Fm6Q==\r\n')])).code).toBe(0);
+    expect(log.values.map((value) => Buffer.from(value).toString('latin1'))).toEqual(['caf\xe9']);
     // An argument of the command line has lost such bytes before a program can see them.
     const argument = await synodctl(['propose', 'caf\ufffd']);
     expect([argument.code, argument.err.join()]).toEqual([2, expect.stringContaining('must be UTF-8')]);

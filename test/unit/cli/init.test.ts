@@ -13,6 +13,7 @@ import type { Pair } from '../../../shared/ops/cert/authority.ts';
 import { factsOf } from '../../../shared/ops/cert/read.ts';
 import type { Facts } from '../../../shared/ops/cert/read.ts';
 import { run } from '../../../services/cli/program.ts';
+import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const listsAt = (host: string): string[] =>
   ['acceptors', 'proposers', 'learners'].flatMap((list, at) => [`--${list}`, `1-3=${host}:7${at + 1}01`]);
@@ -222,4 +223,19 @@ test.each([
 ])('%j is refused, and nothing is written', async (args, why) => {
   expect(await init(...args)).toMatchObject({ code: 2, said: expect.stringContaining(why) });
   expect(all()).toEqual({});
+});
+
+test.each(ORDINARY)('cluster.env and the authority with %s give members the same files', async (_, save) => {
+  await init(...LISTS);
+  const before = read('acceptor-1/member.env');
+  writeFileSync(join(dir, 'cluster.env'), save(read('cluster.env').replace(/^#.*\n/, '')));
+  for (const file of ['authority/ca.crt', 'authority/ca.key']) writeFileSync(join(dir, file), save(read(file)));
+  expect(await changedBy(init)).not.toContain('acceptor-1/tls.crt');
+  expect(await init()).toMatchObject({ code: 0 });
+  expect(read('acceptor-1/member.env')).toBe(before);
+});
+
+test.each(OTHER_ENCODINGS)('a cluster.env in %s is refused for that', async (_, save) => {
+  writeFileSync(join(dir, 'cluster.env'), save('SYNOD_CLUSTER=prod\n'));
+  expect(await init(...LISTS)).toEqual({ code: 1, said: expect.stringContaining(NO_UTF8) });
 });

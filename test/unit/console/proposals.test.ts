@@ -296,7 +296,7 @@ test('a file that is no recording is refused with the line and the field', async
   const [line = ''] = eventsOf(write(1)).map(jsonLine);
   await expect(readRecording(saved([line, line.replace(P1, 'nobody')]))).rejects.toThrow('line 2: member: expected');
   await expect(readRecording(saved([line.replace('proposed', 'chosen')]))).rejects.toThrow('line 1: ballot:');
-  await expect(readRecording(saved(['x'.repeat(200_000)]))).rejects.toThrow('longer than 65536 characters');
+  await expect(readRecording(saved(['x'.repeat(200_000)]))).rejects.toThrow('longer than 65536 bytes');
   await expect(readRecording(saved([]))).rejects.toThrow('it has no events');
   await expect(readRecording(join(folder, 'none'))).rejects.toThrow('cannot be read');
 });

@@ -64,13 +64,23 @@ test('negative control: a folder that holds a letter is foreign to both', async 
   );
 });
 
+test('empty mount points are no data of members', async () => {
+  mkdirSync(join(folder, 'learner-2'));
+  mkdirSync(join(folder, 'acceptor-1', 'lost+found'), { recursive: true });
+  await startAndStop();
+  expect(hasRun(folder)).toBe(false);
+});
+
 test('a folder with members but without cluster.json is refused with a file that mends it', async () => {
   mkdirSync(join(folder, 'acceptor-1'));
+  writeFileSync(join(folder, 'acceptor-1', 'identity.json'), '{}');
   await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(
     'anew: {"format": 1, "cluster": "ID", "acceptors": N}',
   );
   const cluster = 'a'.repeat(32);
-  writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors }));
+  // As an editor may save it.
+  const text = `\uFEFF${JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors })}\r\n`;
+  writeFileSync(join(folder, 'cluster.json'), text);
   expect(await startAndStop()).toMatchObject({ cluster });
   // A restore also writes cluster.json without marking the cluster as new.
   expect(hasRun(folder)).toBe(true);

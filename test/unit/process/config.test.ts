@@ -20,6 +20,7 @@ import {
   urlAbove,
   yesNo,
 } from '../../../shared/process/config/values.ts';
+import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const schema = z.object({
   cluster: text({ describe: 'the cluster' }),
@@ -30,21 +31,22 @@ const schema = z.object({
   mode: choice(['slow', 'fast'], { describe: 'how', default: 'slow' }),
   verbose: yesNo({ describe: 'say more', default: 'false' }),
   token: optional(text({ describe: 'a secret', secret: true })),
+  'token.file': optional(text({ describe: 'where it is' })),
 });
 
-function load(argv: string[] = [], env: Record<string, string> = {}, file?: string) {
+function load(argv: string[] = [], env: Record<string, string> = {}, file?: string | Buffer) {
   const loaded = loadConfig(schema, {
     name: 'synod-test',
     summary: 'A test.',
     argv: [...(file === undefined ? [] : ['--config', 'synod.yaml']), ...argv],
     env,
-    readFile: () => file ?? '',
+    readFile: () => Buffer.from(file ?? ''),
   });
   if (loaded.kind !== 'config') throw new Error('help was not asked for');
   return loaded;
 }
 
-function faults(argv: string[], env: Record<string, string> = {}, file?: string): readonly string[] {
+function faults(argv: string[], env: Record<string, string> = {}, file?: string | Buffer): readonly string[] {
   try {
     load(argv, env, file);
   } catch (error) {
@@ -95,13 +97,19 @@ describe('where a setting comes from', () => {
     ]);
   });
 
-  test.each(['1234e5678', '01234567890123456789012345678901', '0x1f', '1.50', 'null', 'True', '1_000', '2026-01-01'])(
-    '%s means the same in a file, unquoted, and in a flag',
-    (text) => {
-      expect(load([], {}, `cluster: ${text}\ntoken: ${text}`).config).toMatchObject({ cluster: text, token: text });
-      expect(load(['--cluster', text]).config.cluster).toBe(text);
-    },
-  );
+  test.each([
+    '1234e5678',
+    '01234567890123456789012345678901',
+    '0x1f',
+    '1.50',
+    'nullable',
+    'True',
+    '1_000',
+    '2026-01-01',
+  ])('%s means the same in a file, unquoted, and in a flag', (text) => {
+    expect(load([], {}, `cluster: ${text}\ntoken: ${text}`).config).toMatchObject({ cluster: text, token: text });
+    expect(load(['--cluster', text]).config.cluster).toBe(text);
+  });
 
   test('a range of ids names members whose addresses differ by their number alone', () => {
     const { config } = load(['--cluster', 'c', '--peers', '9=other:1,1-3=host-*.hosts:7101']);
@@ -185,6 +193,61 @@ describe('what is wrong', () => {
   test('a variable close to a setting is warned of, and one of somebody else is not', () => {
     const { warnings } = load(['--cluster', 'c'], { SYNOD_TRIM_HOLDER: '3', SYNOD_ACCEPTOR_SERVICE_HOST: '10.0.0.1' });
     expect(warnings).toEqual(['the variable SYNOD_TRIM_HOLDER is not used; did you mean SYNOD_TRIM_HOLDERS?']);
+  });
+});
+
+describe('a file as people save it', () => {
+  const CLEAN = 'cluster: café\ntrim:\n  holders: 3\n';
+
+  test.each(ORDINARY)('with %s is read as a clean one', (_, save) => {
+    expect(load([], {}, save(CLEAN)).config).toMatchObject({ cluster: 'café', 'trim.holders': 3 });
+  });
+
+  test.each(OTHER_ENCODINGS)('in %s is refused for that alone', (_, save) => {
+    expect(faults([], {}, save(CLEAN))).toEqual([`the file of --config, synod.yaml, cannot be read: ${NO_UTF8}`]);
+  });
+
+  test.each(['trim:\n  # holders: 3\n', 'token:\n  # file: t\n', '---\n# mode: fast\n', ''])(
+    '%j sets nothing',
+    (file) => {
+      expect(load(['--cluster', 'c'], {}, file).config).toEqual(load(['--cluster', 'c']).config);
+    },
+  );
+
+  test('a name may be a setting and a section', () => {
+    expect(load([], {}, 'cluster: c\ntoken:\n  file: t\n').config).toEqual(
+      load(['--cluster=c', '--token-file=t']).config,
+    );
+  });
+
+  test.each([
+    ['cluster: ~/synod', 'cluster begins with ~, which only a shell expands'],
+    [
+      'cluster: ${HOME}/x',
+      'cluster names a variable, and none is expanded here: write its value, or set SYNOD_CLUSTER',
+    ],
+    ['cluster: $HOME/x', 'cluster names a variable'],
+    ['cluster: c\ntoken: a${TOKEN:-b}', 'token names a variable'],
+    ['cluster: null', 'cluster is null'],
+    ['cluster: ~', 'cluster is null'],
+    ['cluster: c\ntrim.holders: NULL', 'trim.holders is null'],
+    ['cluster: c\ntrim.holders: 2\ntrim:\n  holders: 3', 'trim.holders is given twice'],
+    ['cluster: c\ncluster: d', 'at line 2, column 1 (duplicate key)'],
+    ['cluster: c\ntrim: 3', 'trim is a section'],
+    ['cluster: [c', 'it is not valid YAML'],
+  ])('%j has one fault, its cause', (file, cause) => {
+    expect(faults([], {}, file)).toEqual([expect.stringContaining(cause)]);
+  });
+
+  test.each(['"null"', './~/x', 'a$B', '$2b$10$x'])('%s is a text', (text) => {
+    expect(load([], {}, `cluster: ${text}`).config.cluster).toBe(text.replaceAll('"', ''));
+  });
+
+  test('a ~ that no shell has expanded is refused in a flag and a variable too', () => {
+    expect(faults(['--cluster=~/x'], { SYNOD_TOKEN_FILE: '~/t' })).toEqual([
+      expect.stringMatching(/^--cluster begins with ~/),
+      expect.stringMatching(/^SYNOD_TOKEN_FILE begins with ~/),
+    ]);
   });
 });
 

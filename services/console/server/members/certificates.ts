@@ -11,6 +11,7 @@ import { parseHostPort } from '../../../../shared/process/config/values.ts';
 import { SOON_DAYS } from '../../../../shared/rpc/tls/chain.ts';
 import { shakeHands } from '../../../../shared/rpc/tls/handshake.ts';
 import { namesIn } from '../../../../shared/rpc/tls/identity.ts';
+import { pemText } from '../../../../shared/rpc/tls/pem.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { Certificate } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
@@ -56,7 +57,9 @@ function nameOf(name: object | undefined): string {
 /** Rejects unless the authority has signed it. Whose it is does not matter: that is what is shown, and nothing is sent. */
 async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Promise<PeerCertificate> {
   const [ca, cert, key] = await Promise.all(
-    [files.ca, files.cert, files.key].map(async (file) => (file === undefined ? undefined : readFile(file))),
+    [files.ca, files.cert, files.key].map(async (file) =>
+      file === undefined ? undefined : pemText(await readFile(file), file),
+    ),
   );
   const { host = '', port = 0 } = parseHostPort(address) ?? {};
   const servername = isIP(host) === 0 ? host : undefined;

@@ -23,6 +23,7 @@ import type { Log } from '../../../../shared/base/log.ts';
 import type { Header } from '../../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 import { ODD_USAGE, padding } from '../../../support/localhost-certificate.ts';
+import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../../support/saved.ts';
 
 let authority: Pair;
 let [first, second]: Pair[] = [];
@@ -164,6 +165,7 @@ test('what a read brings after the close is not used', async () => {
 test.each([
   ['that is missing', () => rmSync(file('cert')), /the file of tls.cert cannot be read: .*ENOENT/],
   ['that is no certificate', () => write('cert', 'hello'), /holds no certificate in PEM/],
+  ['that is no key', () => write('key', first!.certificate), /\(tls.key\) holds no private key in PEM/],
   ['of authorities that is none', () => write('ca', 'hello'), /holds no certificate in PEM/],
 ])('a file %s keeps a process from starting', (_, spoil, why) => {
   spoil();
@@ -342,11 +344,39 @@ test('a client, and a member that never trusted its own authority, take a certif
   expect(await news(member)).toEqual(['renewed']);
 });
 
-test('an authority in DER, which TLS would ignore, is refused', async () => {
+test.each([
+  ...ORDINARY,
+  ['text before the block', (text: string) => Buffer.from(`Bag Attributes\n    friendlyName: café\n${text}`)],
+  ['indented lines', (text: string) => Buffer.from(text.replaceAll(/^/gm, '  '))],
+])('files with %s are used, also if they are joined', async (_, save) => {
+  const other = await makeAuthority({ cluster: 'other' });
+  write('ca', Buffer.concat([other.certificate, authority.certificate, 'Revoked: serial 0A\n'].map(save)));
+  write('cert', save(first!.certificate));
+  write('key', save(first!.key));
+  const { certificates } = open();
+  // That includes a handshake, which needs the second authority.
+  expect([await certificates.faultAtStart(), certificates.revokedCount]).toEqual([undefined, 1]);
+});
+
+test.each(OTHER_ENCODINGS)('a file in %s is refused, with its setting and the cause', (_, save) => {
+  const clean = { ca: authority.certificate, cert: first!.certificate, key: first!.key };
+  for (const [name, text] of Object.entries(clean)) {
+    write(name, save(text));
+    expect(open).toThrow(`${file(name)} (tls.${name}) cannot be read as PEM: ${NO_UTF8}`);
+    write(name, text);
+  }
+});
+
+test.each([
+  ['ca', () => new X509Certificate(authority.certificate).raw],
+  ['cert', () => new X509Certificate(first!.certificate).raw],
+  ['key', () => createPrivateKey(first!.key).export({ type: 'pkcs8', format: 'der' })],
+])('tls.%s in DER is refused, with the way to convert it', async (name, der) => {
   const member = open();
-  write('ca', new X509Certificate(authority.certificate).raw);
-  expect(await news(member)).toEqual([expect.stringContaining('but one in DER')]);
-  expect(open).toThrow('but one in DER');
+  write(name, der());
+  const cause = new RegExp(`\\(tls.${name}\\) cannot be read as PEM.* in DER, convert it`);
+  expect(await news(member)).toEqual([expect.stringMatching(cause)]);
+  expect(open).toThrow(cause);
 });
 
 test.each([
