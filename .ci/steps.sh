@@ -190,6 +190,11 @@ fetch_control_plane() {
   micromamba create -y -q -p "$temp/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
 }
 
+# What renders the chart and the kustomizations. $temp/renderers/bin has the programs.
+fetch_renderers() {
+  micromamba create -y -q -p "$temp/renderers" -c conda-forge kubernetes-helm=4.2.0 kubernetes-client=1.34.3
+}
+
 # A server for S3, likewise. $temp/seaweedfs/bin/weed is the program.
 fetch_seaweedfs() {
   micromamba create -y -q -p "$temp/seaweedfs" -c conda-forge seaweedfs=4.18
@@ -204,4 +209,4 @@ CHAOS_SEED="${CHAOS_SEED:-8}"
 SIM_FROM="${SIM_FROM:-1}"
 
 export temp NODE_24
-export -f system_packages apt_install install_packages fetch_node_24 fetch_control_plane fetch_seaweedfs fetch_patroni
+export -f system_packages apt_install install_packages fetch_node_24 fetch_control_plane fetch_renderers fetch_seaweedfs fetch_patroni

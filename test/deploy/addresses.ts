@@ -3,7 +3,7 @@ import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';
 import type { KubeObject } from './kustomize.ts';
-import { settingsOf, statefulSet } from './pod-cluster.ts';
+import { settingsOf, statefulSet } from './kustomize.ts';
 
 const PORT: Readonly<Record<Role, number>> = { acceptor: 7101, proposer: 7201, learner: 7301 };
 

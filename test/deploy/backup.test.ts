@@ -2,7 +2,7 @@
  * Goal: systemd, Compose and Kubernetes start `synod backup` with settings that it takes, as an operator, and confined.
  * Method: their files are read as data. nightly/systemd.test.ts and nightly/compose.test.ts run the first two.
  */
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { IDeployment } from 'kubernetes-models/apps/v1';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import type { IConfigMap } from 'kubernetes-models/v1';
@@ -10,8 +10,7 @@ import { parse } from 'yaml';
 import { backupSettings } from '../../services/backup/config.ts';
 import { loadConfig } from '../../shared/process/config/load.ts';
 import { ROOT, textOf } from '../support/source.ts';
-import { copyOfProduction, missing, nameOf } from './kustomize.ts';
-import { statefulSet } from './pod-cluster.ts';
+import { copyOfProduction, nameOf, rendering, statefulSet } from './kustomize.ts';
 import { allows } from './policy.ts';
 import { notHardened, notRestricted } from './restricted.ts';
 
@@ -39,7 +38,7 @@ test("the service of Compose starts only if it is named, with the operator's fol
   });
 });
 
-(missing === undefined ? describe : describe.skip)('the component', () => {
+rendering('the component', () => {
   test('runs one hardened pod in a copy of production, which encrypts, and reaches learners and S3', () => {
     const objects = copyOfProduction({ namePrefix: 'team-' }, ['backup']);
     const named = (name: string): unknown => objects.find((each) => nameOf(each) === name);

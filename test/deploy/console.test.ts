@@ -1,28 +1,16 @@
 /**
  * Goal: the console has rights of its own, and only those of a reader unless console-operator is added. Method: it is rendered with and
- * without the components that change it. pods.test.ts runs its pod.
+ * without the components that change it.
  */
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import type { IConfigMap, IPodSpec } from 'kubernetes-models/v1';
 import { ROLES } from './edges.ts';
-import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects } from './kustomize.ts';
+import { baseWith, copyOfProduction, nameOf, rendering, statefulSet } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
-import { statefulSet } from './pod-cluster.ts';
 import { allows } from './policy.ts';
 import { heapBytes, notHardened, notRestricted } from './restricted.ts';
-
-const rendering = missing === undefined ? describe : describe.skip;
-
-const baseWith = (components: readonly string[]): KubeObject[] =>
-  parseObjects(
-    kustomizeThat((at) => ({
-      namespace: 'synod',
-      resources: [at('base')],
-      components: components.map((each) => at(`components/${each}`)),
-    })),
-  );
 
 function podOf(objects: readonly KubeObject[], name = 'synod-console'): IPodSpec {
   return (objects.find((each) => nameOf(each) === `Deployment/${name}`) as IStatefulSet).spec!.template.spec!;

@@ -1,29 +1,37 @@
-/**
- * Manifests as a cluster would get them. `kubectl kustomize` renders them; where it is missing, tests read what it rendered last,
- * which is kept in `rendered/` (`UPDATE=1 npm test -- test/deploy/render` writes it anew).
- */
+/** Manifests as a cluster would get them, from `kubectl kustomize` or `helm template`. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
-import { parse, parseAllDocuments, stringify } from 'yaml';
+import { describe } from '@jest/globals';
+import type { IStatefulSet } from 'kubernetes-models/apps/v1';
+import type { IConfigMap } from 'kubernetes-models/v1';
+import { parse } from 'yaml';
+import { parseObjects, render } from '../../deploy/helm/render.ts';
+import type { KubeObject, Release } from '../../deploy/helm/render.ts';
 import { ROOT } from '../support/source.ts';
+import type { Role } from './edges.ts';
+
+export { nameOf, parseObjects } from '../../deploy/helm/render.ts';
+export type { KubeObject } from '../../deploy/helm/render.ts';
 
 export const KUBERNETES = join(ROOT, 'deploy', 'kubernetes');
 /** Folders below deploy/kubernetes that are applied as they are, by the name of their rendering. */
 export const APPLIED = { base: 'base', kind: 'overlays/kind', production: 'overlays/production' } as const;
 export type Applied = keyof typeof APPLIED;
-/** Rendered in every combination. */
-export const COMPONENTS = ['monitoring', 'network-policies', 'topology-spread', 'scaler', 'cert-manager'] as const;
 
 /** Older ones know no components and no `labels`; Debian 12 has such a one. */
 const KUSTOMIZE_MAJOR_MIN = 5;
 
 /** What is missing here to render, a line for a person; undefined where nothing is. */
 export const missing: string | undefined = whatIsMissing();
-if (missing !== undefined) process.stderr.write(`manifests are read as they were rendered last: ${missing}\n`);
+/** CI installs the programs, so there the tests run and fail. Bodies of skipped tests are run too, and get no objects. */
+const isSkipped = missing !== undefined && process.env['CI'] === undefined;
+if (isSkipped) process.stderr.write(`skipped: tests of rendered manifests: ${missing}\n`);
+export const rendering = isSkipped ? describe.skip : describe;
 
 function whatIsMissing(): string | undefined {
+  if (spawnSync('helm', ['version']).status !== 0) return 'helm is not installed';
   const { status, stdout } = spawnSync('kubectl', ['version', '--client', '--output=json'], { encoding: 'utf8' });
   if (status !== 0) return 'kubectl is not installed';
   const { kustomizeVersion = 'none' } = JSON.parse(stdout) as { kustomizeVersion?: string };
@@ -31,8 +39,13 @@ function whatIsMissing(): string | undefined {
   return major >= KUSTOMIZE_MAJOR_MIN ? undefined : `kubectl brings kustomize ${kustomizeVersion}, v5 is needed`;
 }
 
+export function chart(release: Release = {}): KubeObject[] {
+  return isSkipped ? [] : render(ROOT, release);
+}
+
 /** What `kubectl kustomize` prints for a folder. Throws with its words where it fails. */
-export function kustomize(folder: string): string {
+function kustomize(folder: string): string {
+  if (isSkipped) return '';
   const { status, stdout, stderr } = spawnSync('kubectl', ['kustomize', folder], {
     encoding: 'utf8',
     maxBuffer: 64 * 1024 * 1024,
@@ -76,43 +89,30 @@ export function copyOfProduction(changes: object, turnedOn: readonly string[] = 
   }
 }
 
-export const renderedFile = (name: Applied): string => join(ROOT, 'test', 'deploy', 'rendered', `${name}.yaml`);
-
 /** The objects of base or of an overlay. */
 export function objectsOf(name: Applied): KubeObject[] {
+  return parseObjects(kustomize(join(KUBERNETES, APPLIED[name])));
+}
+
+export function baseWith(components: readonly string[]): KubeObject[] {
   return parseObjects(
-    missing === undefined ? kustomize(join(KUBERNETES, APPLIED[name])) : readFileSync(renderedFile(name), 'utf8'),
+    kustomizeThat((at) => ({
+      namespace: 'synod',
+      resources: [at('base')],
+      components: components.map((each) => at(`components/${each}`)),
+    })),
   );
 }
 
-/** An object of any kind; what is asked of one kind is read with `of`. */
-export interface KubeObject {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly metadata: {
-    readonly name: string;
-    readonly namespace?: string;
-    readonly labels?: Readonly<Record<string, string>>;
-  };
+export function statefulSet(objects: readonly KubeObject[], role: Role): IStatefulSet {
+  return objects.find(
+    ({ kind, metadata }) => kind === 'StatefulSet' && metadata.labels?.['app.kubernetes.io/component'] === role,
+  ) as IStatefulSet;
 }
 
-export function parseObjects(text: string): KubeObject[] {
-  return parseAllDocuments(text).map((document) => {
-    if (document.errors[0] !== undefined) throw document.errors[0];
-    return document.toJS() as KubeObject;
-  });
-}
-
-/** A rendering as it is kept: without what ConfigMaps hold of deploy/monitoring, which is kept there. */
-export function kept(text: string): string {
-  const isCopied = ({ kind, metadata }: KubeObject): boolean => kind === 'ConfigMap' && COPIED.has(metadata.name);
-  const objects = parseObjects(text).map((each) => (isCopied(each) ? { ...each, data: {} } : each));
-  return objects.map((each) => stringify(each, { lineWidth: 0 })).join('---\n');
-}
-
-const COPIED = new Set(['synod-dashboards', 'synod-prometheus-rules', 'synod-grafana-provisioning']);
-
-/** `StatefulSet/synod-acceptor` */
-export function nameOf({ kind, metadata }: KubeObject): string {
-  return `${kind}/${metadata.name}`;
+/** The ConfigMap that pods take their settings from. */
+export function settingsOf(objects: readonly KubeObject[]): IConfigMap {
+  const from = statefulSet(objects, 'acceptor').spec!.template.spec!.containers[0]!.envFrom!.at(-1);
+  const name = from!.configMapRef!.name;
+  return objects.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === name) as IConfigMap;
 }

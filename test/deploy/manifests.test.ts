@@ -2,7 +2,7 @@
  * Goal: what manifests say agrees: names, ports, selectors, addresses, probes, limits, with one another and with what the roles take.
  * Method: the objects of base and every overlay, rendered, are read as data; what the roles say of their settings is their schema.
  */
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { IPodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import type { IConfigMap, IPodTemplateSpec, IService } from 'kubernetes-models/v1';
@@ -12,12 +12,11 @@ import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { envOf, loadConfig } from '../../shared/process/config/load.ts';
 import { ROOT, textOf } from '../support/source.ts';
-import { APPLIED, missing, nameOf, objectsOf, parseObjects } from './kustomize.ts';
+import { APPLIED, nameOf, objectsOf, rendering, settingsOf, statefulSet } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';
 import { wrongAddresses } from './addresses.ts';
-import { settingsOf, statefulSet } from './pod-cluster.ts';
 import { heapBytes, notHardened, notRestricted, quantityBytes, serviceVariables } from './restricted.ts';
 
 const SETTINGS = { acceptor: acceptorSettings, proposer: proposerSettings, learner: learnerSettings };
@@ -45,20 +44,6 @@ function selects(selector: Readonly<Record<string, string>> | undefined, templat
   return selector !== undefined && Object.entries(selector).every(([name, value]) => labels[name] === value);
 }
 
-test.each([...names, 'console'] as const)(
-  'no startup probe in %s comes in the first five seconds, while a healthy start may still run',
-  (name) => {
-    const objects =
-      name === 'console'
-        ? parseObjects(textOf(ROOT, 'deploy/kubernetes/components/console/console.yaml'))
-        : objectsOf(name);
-    const containers = workloads(objects).flatMap(({ spec }) => spec.template.spec!.containers);
-    const delays = containers.flatMap(({ startupProbe: probe }) => (probe ? (probe.initialDelaySeconds ?? 0) : []));
-    expect(delays.length).toBeGreaterThan(0);
-    expect(Math.min(...delays)).toBeGreaterThanOrEqual(5);
-  },
-);
-
 const container = (set: IStatefulSet): NonNullable<IPodTemplateSpec['spec']>['containers'][number] =>
   set.spec!.template.spec!.containers[0]!;
 
@@ -78,13 +63,20 @@ function configOf(
   return { ...loaded.config, warnings: loaded.warnings };
 }
 
-describe.each(names)('the objects of %s', (name) => {
+rendering.each(names)('the objects of %s', (name) => {
   const objects = objectsOf(name);
   const services = ofKind<IService>(objects, 'Service');
   const sets = Object.fromEntries(ROLES.map((role) => [role, statefulSet(objects, role)])) as Record<
     Role,
     IStatefulSet
   >;
+
+  test('no startup probe comes in the first five seconds, while a healthy start may still run', () => {
+    const containers = workloads(objects).flatMap(({ spec }) => spec.template.spec!.containers);
+    const delays = containers.flatMap(({ startupProbe: probe }) => (probe ? (probe.initialDelaySeconds ?? 0) : []));
+    expect(delays.length).toBeGreaterThan(0);
+    expect(Math.min(...delays)).toBeGreaterThanOrEqual(5);
+  });
 
   test('have one namespace, where pods are restricted', () => {
     const [namespace] = ofKind<KubeObject>(objects, 'Namespace');
@@ -278,7 +270,7 @@ describe.each(names)('the objects of %s', (name) => {
     });
 });
 
-describe('Prometheus and Grafana of kind', () => {
+rendering('Prometheus and Grafana of kind', () => {
   const objects = objectsOf('kind');
   const configMaps = ofKind<IConfigMap>(objects, 'ConfigMap');
   const deployments = ofKind<Workload>(objects, 'Deployment');
@@ -298,8 +290,7 @@ describe('Prometheus and Grafana of kind', () => {
       for (const { name, subPath } of containers[0]!.volumeMounts ?? []) {
         const volume = volumes.find((each) => each.name === name)!;
         const { data = {} } = configMaps.find(({ metadata }) => metadata.name === volume.configMap?.name) ?? {};
-        // Without kubectl, ConfigMaps of deploy/monitoring are empty here.
-        if (subPath !== undefined && missing === undefined) expect(Object.keys(data)).toContain(subPath);
+        if (subPath !== undefined) expect(Object.keys(data)).toContain(subPath);
       }
     }
   });
@@ -322,7 +313,7 @@ describe('Prometheus and Grafana of kind', () => {
   });
 });
 
-describe('production', () => {
+rendering('production', () => {
   const objects = objectsOf('production');
 
   test('has five acceptors, three of the others, and a priority', () => {
@@ -336,11 +327,9 @@ describe('production', () => {
   });
 });
 
-describe('negative controls', () => {
-  const { spec } = statefulSet(objectsOf('base'), 'acceptor').spec!.template;
-
+rendering('negative controls', () => {
   test('a pod that asks for more than it should is found', () => {
-    const [own] = spec!.containers;
+    const [own] = statefulSet(objectsOf('base'), 'acceptor').spec!.template.spec!.containers;
     const open = { ...own!, securityContext: { privileged: true } };
     const faults = notRestricted({
       hostNetwork: true,

@@ -1,14 +1,12 @@
 /**
  * Goal: network policies let through the edges of the protocol, clients and metrics, and nothing else. Method: policies are evaluated
- * by the rules of Kubernetes for every pair of ends, and compared with whom the code dials (here by its text; in pods.test.ts by its
- * sockets).
+ * by the rules of Kubernetes for every pair of ends, and compared with whom the code dials (by its text).
  */
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
-import { filesOf } from '../support/source.ts';
 import { ROLES, dialled } from './edges.ts';
-import { KUBERNETES, objectsOf } from './kustomize.ts';
+import { chart, objectsOf, rendering } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
 import { allows } from './policy.ts';
 import type { End } from './policy.ts';
@@ -57,8 +55,14 @@ const OPERATORS = [
   'backup → learner',
 ];
 
-describe.each(['kind', 'production'] as const)('network policies of %s', (name) => {
-  const policies = policiesOf(objectsOf(name));
+const ofChart = (name = 'synod'): KubeObject[] => chart({ name, values: ['networkPolicies.enabled=true'] });
+
+rendering.each([
+  ['kind', () => objectsOf('kind')],
+  ['production', () => objectsOf('production')],
+  ['the chart', () => ofChart()],
+])('network policies of %s', (_, rendered) => {
+  const policies = policiesOf(rendered());
 
   test('let through whom the code dials, and clients to proposers and learners', () => {
     expect(dialled()).toEqual([
@@ -106,10 +110,20 @@ describe.each(['kind', 'production'] as const)('network policies of %s', (name) 
   });
 });
 
-describe('the component', () => {
-  test('has a file for each edge of the protocol', () => {
-    const files = filesOf(KUBERNETES, ['components'], (path) => /network-policies\/\w+-to-\w+\.yaml$/.test(path));
-    const named = files.map((path) => path.replace(/^.*\/(\w+)-to-(\w+)\.yaml$/, '$1 → $2'));
-    expect(named.sort()).toEqual([...dialled(), 'client → learner', 'client → proposer'].sort());
+rendering('a release', () => {
+  test('leaves the other pods of its namespace alone, its clients and the members of another release among them', () => {
+    const policies = policiesOf(ofChart('team'));
+    const [stranger, client] = [ENDS['stranger of this namespace']!, ENDS['client of this namespace']!];
+    expect([stranger, client, own('learner')].map((from) => allows(policies, from, stranger, 80))).toEqual([
+      true,
+      true,
+      true,
+    ]);
+    const learner = other('synod', {
+      'app.kubernetes.io/name': 'team-synod',
+      'app.kubernetes.io/component': 'learner',
+    });
+    expect([stranger, client].map((from) => allows(policies, from, learner, 2379))).toEqual([false, true]);
+    expect([own('learner'), learner].map((from) => allows(policies, from, learner, 7601))).toEqual([false, true]);
   });
 });

@@ -1,31 +1,30 @@
 /**
- * Goal: every overlay, and base with every combination of components, is rendered by `kubectl kustomize` into objects that Kubernetes
- * takes. Method: rendered objects are checked twice, by the schemas of kubernetes-models (wrong types, missing fields) and by the
+ * Goal: the chart, the overlays and the components give objects that Kubernetes takes, and Helm and kustomize give the same ones.
+ * Method: rendered objects are checked twice, by the schemas of kubernetes-models (wrong types, missing fields) and by the
  * compiler against its types (fields that there are not). Kinds of the Prometheus operator and of cert-manager have no schema there.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import ts from 'typescript';
-import { ROOT } from '../support/source.ts';
+import { COMPONENTS, kustomizations, valuesOf, withoutChecksum } from '../../deploy/helm/kustomizations.ts';
+import { ROOT, filesOf, textOf } from '../support/source.ts';
+import { wrongAddresses } from './addresses.ts';
 import {
   APPLIED,
-  COMPONENTS,
+  baseWith,
+  chart,
   copyOfProduction,
-  KUBERNETES,
-  kept,
-  kustomize,
   kustomizeThat,
-  missing,
   nameOf,
   objectsOf,
   parseObjects,
-  renderedFile,
+  rendering,
+  statefulSet,
 } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';
-import { statefulSet } from './pod-cluster.ts';
+import { notHardened, notRestricted } from './restricted.ts';
 
 /** As far as it is looked at. */
 interface PodMonitor {
@@ -39,9 +38,23 @@ const require = createRequire(import.meta.url);
 const names = Object.keys(APPLIED) as Applied[];
 /** Kinds of the Prometheus operator and of cert-manager: their definitions are their own. */
 const FOREIGN = new Set(['monitoring.coreos.com/v1', 'cert-manager.io/v1']);
-const rendering = missing === undefined ? describe : describe.skip;
 
-const subsets = COMPONENTS.reduce<string[][]>((all, each) => [...all, ...all.map((set) => [...set, each])], [[]]);
+/** Between them, they take every branch of the templates. */
+const VALUES: Readonly<Record<string, readonly string[]>> = {
+  'no values': [],
+  'all components': valuesOf(Object.keys(COMPONENTS)),
+  'other sizes and places': [
+    'acceptors.replicas=7,acceptors.storage=1Ti,acceptors.storageClass=fast,learners.resources.limits.memory=8Gi',
+    'image.repository=example.com/synod,image.tag=v1,image.pullSecrets={pull},cluster.id=old,settings.SYNOD_PIPELINE=8',
+    'placement.nodeSelector.disk=ssd,placement.tolerations[0].operator=Exists,placement.priorityClassName=high',
+    'network.domain=example.org,network.ipv6=true,tls.hosts={synod.example.com},store.count=3,scaler.deleteClaims=false',
+    'backup.enabled=true,backup.claim=backup,networkPolicies.enabled=true,tls.source=own',
+  ],
+  'services of others': [
+    'tls.source=cert-manager,tls.issuerRef.name=vault,monitoring.enabled=true,monitoring.labels.release=stack',
+    'backup.enabled=true,backup.to=s3://bucket/a,backup.settings.AWS_REGION=eu,backup.serviceAccountAnnotations.role=a',
+  ],
+};
 
 /** Without its folder in kubernetes-models: that of `v1`. */
 const moduleOf = ({ apiVersion, kind }: KubeObject): string => `kubernetes-models/${apiVersion}/${kind}`;
@@ -88,25 +101,41 @@ function mistyped(objects: readonly KubeObject[]): string[] {
   });
 }
 
-rendering('rendering', () => {
-  test.each(names)('what was rendered of %s and is kept is what is rendered now', (name) => {
-    const now = kept(kustomize(join(KUBERNETES, APPLIED[name])));
-    if (process.env['UPDATE'] === '1') writeFileSync(renderedFile(name), now);
-    expect(readFileSync(renderedFile(name), 'utf8')).toBe(now);
+rendering('the base and the components', () => {
+  test('are what `npm run manifests` makes of the chart', () => {
+    const isGenerated = (path: string): boolean => !/base\/(namespace|references)\.yaml$/.test(path);
+    const paths = filesOf(ROOT, ['deploy'], (path) => /kubernetes\/(base|components)\//.test(path)).filter(isGenerated);
+    expect(Object.fromEntries(paths.map((path) => [path, textOf(ROOT, path)]))).toEqual(kustomizations(ROOT));
   });
 
-  test.each(subsets.map((set) => ({ set, title: set.join(' and ') || 'no component' })))(
-    'base with $title is rendered, and every object has its schema',
-    ({ set }) => {
-      const text = kustomizeThat((at) => ({
-        resources: [at('base')],
-        components: set.map((each) => at(`components/${each}`)),
-      }));
-      const objects = parseObjects(text);
-      expect(objects.length).toBeGreaterThan(12);
-      expect(objects.flatMap(invalid)).toEqual([]);
+  /** Without what only one of the two has: the namespace, the means to roll pods and to replace the Job, and files of monitoring. */
+  function comparable(objects: readonly KubeObject[]): object {
+    const text = JSON.stringify(objects.map(withoutChecksum))
+      .replaceAll(/"(synod|synod-init-flags)-[2-9bcdfghkmt]{10}"/g, '"$1"')
+      .replace(/,"ttlSecondsAfterFinished":\d+/, '');
+    const named = (JSON.parse(text) as KubeObject[]).map((each) => [nameOf(each), each] as const);
+    return Object.fromEntries(
+      named.filter(([name]) => !/^(Namespace|PrometheusRule)|ConfigMap.*(dashboards|rules|grafana)/.test(name)),
+    );
+  }
+
+  test.each([...Object.keys(COMPONENTS).map((each) => [[each]]), [Object.keys(COMPONENTS)]])(
+    'with %j give the objects of the chart',
+    (components) => {
+      expect(comparable(baseWith(components))).toEqual(comparable(chart({ values: valuesOf(components) })));
     },
   );
+
+  test('follow the names of a copy of production as the chart follows those of a release', () => {
+    const copy = copyOfProduction({ namePrefix: 'team-', namespace: 'blue' });
+    const release = chart({ name: 'team', namespace: 'blue' });
+    expect([...wrongAddresses(copy), ...wrongAddresses(release)]).toEqual([]);
+    const [ofCopy, ofRelease] = [copy, release].map((objects) => ({
+      rights: new Map(objects.filter(({ kind }) => kind.includes('Role')).map((each) => [nameOf(each), each])),
+      scaler: statefulSet(objects, 'acceptor').spec!.template.spec!.containers[0]!.env,
+    }));
+    expect(ofCopy).toEqual(ofRelease);
+  });
 });
 
 rendering('the component etcd', () => {
@@ -168,13 +197,26 @@ rendering('the component monitoring', () => {
   });
 });
 
-describe('objects', () => {
+rendering('objects', () => {
+  const releases = Object.entries(VALUES).map(([title, values]) => ({
+    title,
+    objects: chart({ name: 'team', values }),
+  }));
+
+  test.each(releases)('of the chart with $title are valid, and its pods hardened', ({ objects }) => {
+    expect(objects.flatMap(invalid)).toEqual([]);
+    const workloads = objects.filter(({ kind }) => /^(StatefulSet|Deployment|Job)$/.test(kind)) as IStatefulSet[];
+    expect(workloads.length).toBeGreaterThanOrEqual(7);
+    const pods = workloads.map(({ spec }) => spec!.template.spec!);
+    expect(pods.flatMap((pod) => [...notRestricted(pod), ...notHardened(pod)])).toEqual([]);
+  });
+
   test.each(names)('of %s are valid', (name) => {
     expect(objectsOf(name).flatMap(invalid)).toEqual([]);
   });
 
-  test('of base and every overlay have no field that their kind has not', () => {
-    expect(mistyped(names.flatMap(objectsOf))).toEqual([]);
+  test('of the chart, base and every overlay have no field that their kind has not', () => {
+    expect(mistyped([...names.flatMap(objectsOf), ...releases.flatMap(({ objects }) => objects)])).toEqual([]);
   });
 
   test('negative control: a wrong type is found by the schema, a field that is not there by the compiler', () => {

@@ -10,10 +10,9 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { built, eventually, main, scratch } from '../support/cluster.ts';
 import { freePorts } from '../support/ports.ts';
-import { ROOT } from '../support/source.ts';
+import { ROOT, textOf } from '../support/source.ts';
 import { ROLES } from './edges.ts';
-import { objectsOf } from './kustomize.ts';
-import { statefulSet } from './pod-cluster.ts';
+import { parseObjects, statefulSet } from './kustomize.ts';
 import { SECRET } from '../support/secret.ts';
 
 jest.setTimeout(600_000);
@@ -58,9 +57,8 @@ described('the first startup probe', () => {
   beforeAll(built);
 
   test.each(ROLES)('of the %s comes after a healthy start', async (role) => {
-    const [probe] = statefulSet(objectsOf('base'), role).spec!.template.spec!.containers.map(
-      (each) => each.startupProbe,
-    );
+    const base = parseObjects(textOf(ROOT, 'deploy/kubernetes/base/objects.yaml'));
+    const [probe] = statefulSet(base, role).spec!.template.spec!.containers.map((each) => each.startupProbe);
     const folder = scratch();
     const [grpc = 0, http = 0, other = 0] = await freePorts(3);
     const lists = ['acceptors', 'proposers', 'learners'].flatMap((list) => [

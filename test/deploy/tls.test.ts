@@ -6,7 +6,7 @@
 import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
 import type { PeerCertificate } from 'node:tls';
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { IPodSpec, IService } from 'kubernetes-models/v1';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
@@ -22,9 +22,8 @@ import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';
-import { copyOfProduction, missing, nameOf } from './kustomize.ts';
+import { chart, copyOfProduction, nameOf, rendering, settingsOf, statefulSet } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
-import { settingsOf, statefulSet } from './pod-cluster.ts';
 import { notRestricted } from './restricted.ts';
 import { SecretsApi } from './secrets-api.ts';
 
@@ -90,10 +89,8 @@ function calledBy(objects: readonly KubeObject[], role: Role): string[] {
   ];
 }
 
-const rendering = missing === undefined ? describe : describe.skip;
-
 rendering('production', () => {
-  const objects = missing === undefined ? copyOfProduction({}, ['monitoring']) : [];
+  const objects = copyOfProduction({}, ['monitoring']);
 
   test.each(ROLES)('gives the %s a port for members, which its headless Service has, too', (role) => {
     const set = statefulSet(objects, role);
@@ -153,7 +150,7 @@ rendering.each([
     { cluster: 'synod', prefix: 'team-', suffix: '-blue' },
   ],
 ])('the component cert-manager in a copy with %s', (_, changes, { cluster, prefix, suffix }) => {
-  const objects = missing === undefined ? copyOfProduction(changes, ['monitoring', 'cert-manager']) : [];
+  const objects = copyOfProduction(changes, ['monitoring', 'cert-manager']);
   const certificates = certificatesOf(objects);
   const named = (secret: string | undefined): Certificate =>
     certificates.find(({ spec }) => spec.secretName === secret)!;
@@ -221,10 +218,17 @@ rendering.each([
 });
 
 rendering.each([
-  ['its own names', {}],
-  ['other names', { namePrefix: 'team-', nameSuffix: '-blue', namespace: 'blue' }],
-])('the Job in a copy with %s', (_, changes) => {
-  const objects = missing === undefined ? copyOfProduction(changes, ['console', 'monitoring']) : [];
+  ['a copy with its own names', () => copyOfProduction({}, ['console', 'monitoring'])],
+  [
+    'a copy with other names',
+    () => copyOfProduction({ namePrefix: 'team-', nameSuffix: '-blue', namespace: 'blue' }, ['console', 'monitoring']),
+  ],
+  [
+    'a release with another name',
+    () => chart({ name: 'team', namespace: 'blue', values: ['monitoring.enabled=true'] }),
+  ],
+])('the Job in %s', (_, rendered) => {
+  const objects = rendered();
   const job = objects.find(({ kind }) => kind === 'Job') as KubeObject & IStatefulSet;
   let secrets: SecretsApi;
 
@@ -269,6 +273,16 @@ rendering.each([
     expect(new Set(keys).size).toBe(6);
     const [monitor] = objects.filter(({ kind }) => kind === 'PodMonitor') as unknown as PodMonitor[];
     expect(factsIn(monitor!.spec.podMetricsEndpoints[0]!.tlsConfig.keySecret.name).id).toMatch(/reader\/prometheus$/);
+  });
+
+  test('gives the console a token, and keeps one that is there, with the user beside it', async () => {
+    const pod = objects.find((each) => /^Deployment\/.*synod-console/.test(nameOf(each))) as IStatefulSet;
+    const { name } = container(pod).env!.find((each) => each.name === 'SYNOD_TOKEN')!.valueFrom!.secretKeyRef!;
+    expect(secrets.files(name!)).toEqual({ SYNOD_TOKEN: expect.stringMatching(/^[0-9a-f]{64}$/) });
+    const data = { SYNOD_TOKEN: btoa('of-the-operator'), SYNOD_USER: btoa('ann:secret') };
+    secrets.stored.set(name!, { ...secrets.stored.get(name!)!, data });
+    await (await open()).publish({});
+    expect(secrets.stored.get(name!)!.data).toEqual(data);
   });
 
   test('is run again by the CronJob, for renewal', () => {

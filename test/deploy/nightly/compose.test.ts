@@ -13,7 +13,7 @@ import { built, eventually } from '../../support/cluster.ts';
 import { ROOT, textOf } from '../../support/source.ts';
 import { describeWith } from '../../support/examples.ts';
 import { released } from '../../support/released.ts';
-import { objectsOf } from '../kustomize.ts';
+import { parseObjects } from '../kustomize.ts';
 import { ROLES } from '../edges.ts';
 import type { Role } from '../edges.ts';
 import { Machine, machineMissing } from '../machine.ts';
@@ -138,7 +138,9 @@ describe('compose.yaml', () => {
   });
 
   test('Prometheus and Grafana are those of the kind overlay, and ask nobody on the Internet for anything', () => {
-    const objects = objectsOf('kind');
+    const objects = ['prometheus', 'grafana'].flatMap((name) =>
+      parseObjects(textOf(ROOT, `deploy/kubernetes/overlays/kind/${name}.yaml`)),
+    );
     const images = JSON.stringify(objects);
     for (const name of ['prometheus', 'grafana'])
       expect(images).toContain(`"image":"${compose.services[name]!.image}"`);

@@ -1,0 +1,111 @@
+/**
+ * Goal: what only Helm does is right: its checks of values, what an upgrade changes, and what an uninstall deletes. Method: the chart is
+ * rendered with one set of values and another. render.test.ts shows that its objects are those which the other tests check.
+ */
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { expect, test } from '@jest/globals';
+import { CHART } from '../../deploy/helm/render.ts';
+import { DASHBOARDS } from '../../deploy/monitoring/files.ts';
+import { readRules } from '../../deploy/monitoring/rules.ts';
+import { ROOT, textOf } from '../support/source.ts';
+import { chart, nameOf, rendering, settingsOf, statefulSet } from './kustomize.ts';
+import type { KubeObject } from './kustomize.ts';
+
+rendering('the chart', () => {
+  const plain = chart();
+  const named = (objects: readonly KubeObject[], name: string): unknown =>
+    objects.find((each) => nameOf(each) === name);
+  const changedBy = (...values: string[]): string[] =>
+    chart({ values })
+      .filter((each) => !isDeepStrictEqual(each, named(plain, nameOf(each))))
+      .map(nameOf);
+
+  test('passes helm lint', () => {
+    const { status, stdout } = spawnSync('helm', ['lint', '--strict', join(ROOT, CHART)], { encoding: 'utf8' });
+    expect({ status, stdout }).toMatchObject({ status: 0 });
+  });
+
+  test('gives the same objects each time, and none that holds data or keys, which an uninstall would delete', () => {
+    expect(changedBy()).toEqual([]);
+    expect(plain.map(nameOf).filter((name) => /^(Secret|Namespace|PersistentVolumeClaim)\//.test(name))).toEqual([]);
+  });
+
+  test('has the store, the console and the scaler, and a Job that is no hook, for which `--wait` would wait for ever', () => {
+    expect(plain.map(nameOf)).toEqual(
+      expect.arrayContaining(['Deployment/synod-console', 'Deployment/synod-scaler', 'Job/synod-init']),
+    );
+    expect(JSON.stringify(named(plain, 'Service/synod-read'))).toContain('"port":2379');
+    expect(JSON.stringify(plain)).not.toContain('helm.sh/hook');
+  });
+
+  test('scales without a change of the first acceptors, or of any pod', () => {
+    const scaled = chart({ values: ['acceptors.replicas=5'] });
+    expect(statefulSet(scaled, 'acceptor').spec).toEqual({ ...statefulSet(plain, 'acceptor').spec, replicas: 5 });
+    expect(named(scaled, 'PodDisruptionBudget/synod-acceptor')).toMatchObject({ spec: { maxUnavailable: 2 } });
+    expect(changedBy('acceptors.replicas=5')).toEqual([
+      'PodDisruptionBudget/synod-acceptor',
+      'StatefulSet/synod-acceptor',
+    ]);
+  });
+
+  test('replaces every pod when a setting changes', () => {
+    const readers = plain.map(nameOf).filter((name) => /^(StatefulSet|Deployment|Job|CronJob)\//.test(name));
+    expect(changedBy('settings.SYNOD_LOG_LEVEL=debug')).toEqual(['ConfigMap/synod', ...readers]);
+  });
+
+  test('fits heaps to the limits of memory, and the journal to its claim', () => {
+    const values = ['resources.limits.memory=1Gi,learners.resources.limits.memory=8Gi,acceptors.storage=30Gi'];
+    const objects = chart({ values });
+    expect(settingsOf(objects).data).toMatchObject({
+      NODE_OPTIONS: expect.stringMatching(/size=320$/),
+      SYNOD_JOURNAL_BYTES_MAX: '10240MiB',
+    });
+    const { env, resources } = statefulSet(objects, 'learner').spec!.template.spec!.containers[0]!;
+    expect(env).toContainEqual({ name: 'NODE_OPTIONS', value: expect.stringMatching(/size=2560$/) });
+    expect(resources!.limits).toEqual({ cpu: '4', memory: '8Gi' });
+  });
+
+  test('has the rules and the dashboards of deploy/monitoring', () => {
+    const objects = chart({ values: ['monitoring.enabled=true'] });
+    const groups = readRules((path) => textOf(ROOT, path));
+    expect(named(objects, 'PrometheusRule/synod')).toMatchObject({ spec: { groups } });
+    const files = Object.keys(DASHBOARDS).map((name) => `synod-${name}.json`);
+    const { data } = named(objects, 'ConfigMap/synod-dashboards') as { data: Record<string, string> };
+    for (const file of files)
+      expect(JSON.parse(data[file]!)).toEqual(JSON.parse(textOf(ROOT, `deploy/monitoring/grafana/dashboards/${file}`)));
+  });
+
+  test('shares no object with another release in its namespace', () => {
+    const values = ['networkPolicies.enabled=true,monitoring.enabled=true,tls.source=cert-manager'];
+    const own = chart({ values }).map(nameOf);
+    expect(
+      chart({ name: 'team', values })
+        .map(nameOf)
+        .filter((name) => own.includes(name)),
+    ).toEqual([]);
+  });
+
+  test.each([
+    ['acceptor.replicas=5', /acceptor\b.*not allowed/],
+    ['backup.bucket=a', /bucket.*not allowed/],
+    ['acceptors.replicas=2', /acceptors.replicas.*3/],
+    ['acceptors.replicas=8', /acceptors.replicas.*7/],
+    ['proposers.replicas=1', /proposers.replicas.*2/],
+    ['learners.replicas=2', /learners.replicas.*3/],
+    ['acceptors.storage=1Gi', /acceptors.storage must be at least 2Gi/],
+    ['learners.resources.limits.memory=128Mi', /memory of learners must be at least 512Mi/],
+    ['scaler.enabled=false,acceptors.replicas=5', /without the scaler/],
+    ['settings.SYNOD_ACCEPTORS=1', /use acceptors.replicas/],
+    ['tls.issuerRef.name=vault', /needs tls.source=cert-manager/],
+    ['backup.enabled=true', /a backup needs a place/],
+    ['backup.to=s3://bucket', /would not run/],
+  ])('refuses %s', (value, why) => {
+    expect(() => chart({ values: [value] })).toThrow(why);
+  });
+
+  test("refuses a name that is too long for a StatefulSet's pods", () => {
+    expect(() => chart({ name: 'a'.repeat(35) })).toThrow(/at most 34/);
+  });
+});
