@@ -38,6 +38,8 @@ import { synodctl } from './synodctl.ts';
 import { HANGS_MS } from './until.ts';
 
 const POINTS = 20;
+/** Of each writer, around each point and each fault. */
+const WRITES = 10;
 const STORE = storeLog(1);
 const CALL = { timeoutMs: HANGS_MS };
 const SYNOD = join(ROOT, 'bin', 'synod.mjs');
@@ -100,9 +102,6 @@ export function drill(started: readonly number[]): void {
       });
     };
     startFollower();
-    const stop = new AbortController();
-    old.onStop(() => stop.abort());
-    const load = loadOn(client, stop.signal);
     const values: string[] = [];
     for (let point = 0; point < POINTS; point++) {
       await client.propose('notes', `note ${point}`);
@@ -110,17 +109,15 @@ export function drill(started: readonly number[]): void {
       values.push(`note ${point}`, `decided ${point}`);
       for (const log of ['notes', `decree-${point}`]) await backedUp(log);
       await changeLeasesAndUsers(old, point);
-      const records = await recordsAt(old, etcdOf(old));
+      const records = await underLoad(client, point, () => recordsAt(old, etcdOf(old)));
       const revision = records[0]?.$case === 'origin' ? Number(records[0].value.revision) : 0;
       noted.push({ revision, store: textsOf(records), values: values.toSorted() });
       await backedUp(STORE);
       const [killed, back] = [FAULTS.get(point), FAULTS.get(point - 2)];
-      if (killed !== undefined) await old.end(...killed);
+      if (killed !== undefined) await underLoad(client, point, () => old.end(...killed));
       if (back !== undefined) await old.back(...back);
-      if (point % 7 === 5) await endFollower().then(startFollower);
+      if (point % 7 === 5) await underLoad(client, point, endFollower).then(startFollower);
     }
-    stop.abort();
-    await load;
     busy = await valuesAt(client, 'busy');
     // The default store stays as it is.
     const said = await ctl(
@@ -207,22 +204,29 @@ function etcdOf({ cluster }: Harness): string {
   );
 }
 
-/** Several writers at once, so that commands hold several transactions. A write may fail with the member that has it. */
-async function loadOn(client: SynodClient, signal: AbortSignal): Promise<void> {
+/**
+ * Acts in the middle of a fixed number of writes, so that a slow machine gets no more to do. Several writers go on at
+ * once, so that commands hold several transactions. A write may fail with the member that has it.
+ */
+async function underLoad<T>(client: SynodClient, point: number, act: () => Promise<T>): Promise<T> {
   const writes: ((count: number) => Promise<unknown>)[] = [
     (count) => client.propose('busy', `value ${count}`),
     (count) => client.store.put(`key/${count % 50}`, `value ${count}`),
     (count) => client.store.delete(`key/${count % 5}`, { prefix: true }),
     (count) => client.store.transaction({ then: ['left', 'right'].map((put) => ({ put, value: String(count) })) }),
   ];
+  let acted: Promise<T> | undefined;
   await Promise.all(
-    writes.map(async (write) => {
-      for (let count = 0; !signal.aborted; count++)
-        await write(count).catch((error: unknown) => {
+    [...writes, ...writes].map(async (write) => {
+      for (let count = 0; count < WRITES; count++) {
+        if (count === WRITES / 2) acted ??= act();
+        await write(point * WRITES + count).catch((error: unknown) => {
           if (!(error instanceof SynodError) || !isTransient(error)) throw error;
         });
+      }
     }),
   );
+  return acted!;
 }
 
 /** These changes have no revisions of their own. The put comes last, so every later revision has them. */
