@@ -45,9 +45,12 @@ export interface Field {
   readonly fields?: readonly Field[];
 }
 
+/** `crlf`: a text whose lines end with CRLF in the store, and with LF here, because a text field of a browser drops carriage returns. */
+export const DRAFT_FORMS = ['text', 'crlf', 'hex'] as const;
+
 /** A whole value, to be edited. */
 export interface Draft {
-  readonly form: 'text' | 'hex';
+  readonly form: (typeof DRAFT_FORMS)[number];
   readonly text: string;
 }
 
@@ -63,6 +66,7 @@ export interface Version {
   /** Those that suit the value, the best first. */
   readonly forms: readonly Form[];
   readonly form: Form;
+  /** With its invisible characters, which the page marks. */
   readonly text: string;
   /** Only in the form `kubernetes`. */
   readonly fields?: readonly Field[];
@@ -73,10 +77,10 @@ export interface Version {
 }
 
 export interface History {
-  /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the current one. */
+  /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the current one. Version 0 is a deletion. */
   readonly rows: readonly { readonly revision: number; readonly version: number; readonly at: number }[];
-  /** What comes before the last row. `unknown`: the key is absent, and was not deleted lately. */
-  readonly before: 'more' | 'creation' | 'compacted' | 'unknown';
+  /** What comes before the last row. `unsearched`: the key was absent, and was not deleted shortly before. */
+  readonly before: 'more' | 'nothing' | 'compacted' | 'unsearched';
 }
 
 export interface KeyFacts {
@@ -163,6 +167,8 @@ export interface KeyWish extends InStore {
   readonly at: number;
   /** Where the history begins; 0: at the current revision. */
   readonly older: number;
+  /** Deletions are looked for in all revisions, and not only in the nearest. */
+  readonly isThorough: boolean;
   readonly form?: Form | undefined;
 }
 
@@ -184,7 +190,8 @@ export interface StoreApi {
   readonly 'store.search': Feed<Finding, Search>;
   readonly 'store.key': Feed<KeyWish, KeyFacts>;
   readonly 'store.changes': Feed<InStore & { readonly prefix: string }, Changes>;
-  readonly 'store.leases': Feed<Paged, Leases>;
+  /** With `lease`: only that one, and no row once it has ended. */
+  readonly 'store.leases': Feed<Paged & { readonly lease?: string | undefined }, Leases>;
   readonly 'store.lines': Feed<Paged, Lines>;
   readonly 'store.put': Act<Guarded & Draft, Written>;
   readonly 'store.restore': Act<Guarded & { readonly at: number }, Written>;

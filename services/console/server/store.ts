@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { DRAFT_MAX, FORMS } from '../api/store.ts';
+import { DRAFT_FORMS, DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';
 import type { Call, Routes, Setting } from './route.ts';
 import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
@@ -18,7 +18,8 @@ const key = part.min(1);
 const revision = z.int().min(0);
 const store = z.string().min(1).max(200);
 const finding = z.strictObject({ store, folder: part, find: part, from: part });
-const fromLease = z.strictObject({ store, from: z.string().regex(/^[0-9a-f]{0,16}$/) });
+const lease = z.string().regex(/^[0-9a-f]{1,16}$/);
+const fromLease = z.strictObject({ store, from: lease.or(z.literal('')) });
 const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
@@ -68,15 +69,24 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
     'store.keys': feed(finding, followKeys),
     'store.search': feed(finding, followSearch),
     'store.key': feed(
-      z.strictObject({ store, key, at: revision, older: revision, form: z.enum(FORMS).optional() }),
+      z.strictObject({
+        store,
+        key,
+        at: revision,
+        older: revision,
+        isThorough: z.boolean(),
+        form: z.enum(FORMS).optional(),
+      }),
       (client, wish, signal) => followKey(client, wish, signal, setting.patienceMs),
     ),
     'store.changes': feed(z.strictObject({ store, prefix: part }), followChanges),
-    'store.leases': feed(fromLease, (client, wish, signal) => followLeases(client, wish, signal, ids)),
+    'store.leases': feed(fromLease.extend({ lease: lease.optional() }), (client, wish, signal) =>
+      followLeases(client, wish, signal, ids),
+    ),
     'store.lines': feed(fromLease, (client, wish, signal) => followLines(client, wish, signal, ids)),
-    'store.put': act(guarded.extend({ form: z.enum(['text', 'hex']), text: z.string().max(DRAFT_MAX) }), putKey),
+    'store.put': act(guarded.extend({ form: z.enum(DRAFT_FORMS), text: z.string().max(DRAFT_MAX) }), putKey),
     'store.restore': act(guarded.extend({ at: revision.min(1) }), restoreKey),
     'store.delete': act(guarded, deleteKey),
-    'store.revoke': act(z.strictObject({ store, lease: z.string().regex(/^[0-9a-f]{16}$/) }), revokeLease),
+    'store.revoke': act(z.strictObject({ store, lease: lease.length(16) }), revokeLease),
   };
 }

@@ -4,16 +4,19 @@ import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
+import { splitAtInvisible } from '../../../services/console/api/characters.ts';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
 import type { Form, Lines, Search, Version } from '../../../services/console/api/store.ts';
 import type { Call, Setting } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
-import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
+import { keyBytes, keyText, previewOf } from '../../../services/console/server/store/bytes.ts';
+import { historyOf } from '../../../services/console/server/store/history.ts';
+import type { Past } from '../../../services/console/server/store/history.ts';
 import { followLines, LeaseIds } from '../../../services/console/server/store/leases.ts';
 import { FEEDS_MAX, OFFERED_MS, SharedClients } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
-import { versionOf } from '../../../services/console/server/store/value.ts';
+import { valueOf, versionOf } from '../../../services/console/server/store/value.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -51,6 +54,7 @@ test.each([
   ['636166c3a92fe994ae', 'café/键'],
   ['61ff2fc3a9c3', 'a\\xff/é\\xc3'],
   ['c080eda080f09f9880f4908080e280', '\\xc0\\x80\\xed\\xa0\\x80😀\\xf4\\x90\\x80\\x80\\xe2\\x80'],
+  ['d987e2808cd98761e2808c', 'ه\u200cهa\\xe2\\x80\\x8c'],
   ['5c783431', '\\\\x41'],
   ['000ae280ae', '\\x00\\x0a\\xe2\\x80\\xae'],
 ])('the key %s is written as %s, and read back', (hex, text) => {
@@ -223,12 +227,9 @@ test('a Pod has its envelope and metadata by name, and the rest by number', () =
     'apiVersion: v1|kind: Pod|metadata:|  name: web-0|  namespace: shop|  creationTimestamp: 2023-11-14T22:13:20Z|' +
       '  labels:|    app: web|    tier: front|#2:|  #2:|    #1: web|    #2: nginx:1.27|  #3: Always|  #4: 30|#3:|  #1: Running|',
   );
-  expect(shown('{"apiVersion":"v1","kind":"Thing","spec":{"size":3}}').text).toContain('spec: \n  size: 3');
 });
 
 test('values that differ are told apart, also where they look alike', () => {
-  const { text } = shown('{"apiVersion":"v1","kind":"X","a":"false","b":false,"c":"80","d":80,"e":9007199254740993}');
-  expect(text).toContain('a: "false"\nb: false\nc: "80"\nd: 80\ne: ≈ 9007199254740992\n');
   const [broken, mark] = [shown(Uint8Array.of(0xff), 'text'), shown('\ufffd', 'text')];
   expect([broken.text === mark.text, broken.digest === mark.digest]).toEqual([true, false]);
 });
@@ -249,18 +250,78 @@ test('values that are cut off, too deep or too long are shown in part, and say s
   expect(shown('x'.repeat(70_000)).draft).toBeUndefined();
 });
 
-test('the limit for a text counts its escapes', () => {
-  const { text, isCut } = shown('\u202e'.repeat(65_000), 'text');
-  expect([text.length < 80_000, isCut]).toEqual([true, true]);
-  expect(shown('a'.repeat(65_000), 'text').isCut).toBe(false);
-});
-
-test('JSON keeps its large numbers, and what a text field would change is edited in hex', () => {
+test('JSON keeps its numbers, its repeated names and their order, also with a kind', () => {
   expect(shown('{"id":12345678901234567890,"a":[],"b":"\\",{"}').text).toBe(
     '{\n  "id": 12345678901234567890,\n  "a": [],\n  "b": "\\",{"\n}',
   );
-  expect(shown('a\r\n').draft).toEqual({ form: 'hex', text: '61 0d 0a' });
-  expect(shown('a\n', 'json')).toMatchObject({ form: 'text', draft: { form: 'text', text: 'a\n' } });
+  const stored = '{"apiVersion":"v1","kind":"X","v":1.10,"v":9007199254740993,"2":"80","1":1e3}';
+  expect(shown(stored).text.replaceAll(/\s/g, '')).toBe(stored);
+});
+
+const FAMILY = '👨\u200d👩\u200d👧';
+const PERSIAN = 'می\u200cخواهم';
+const SCOTLAND = '🏴\u{e0067}\u{e0062}\u{e0073}\u{e0063}\u{e0074}\u{e007f}';
+
+test.each(['a\r\n\tb\r\n', FAMILY, PERSIAN, SCOTLAND, 'שלום\u200f!', String.raw`C:\u000d <b>`])(
+  'the value %j is text, also in a preview, and nothing in it is marked',
+  (value) => {
+    expect(shown(value)).toMatchObject({ form: 'text', text: value });
+    expect([previewOf(Buffer.from(value)), splitAtInvisible(value)]).toEqual([value, [value]]);
+  },
+);
+
+test.each(['\r', '\0\x1b', '\u202e', '\u200b', '\u200d', '\ufeff', '\u{e0041}'])(
+  '%j between two letters is marked',
+  (hidden) => {
+    expect(splitAtInvisible(shown(`a${hidden}b`, 'text').text)).toEqual(['a', hidden, 'b']);
+  },
+);
+
+test('a preview cuts no character in two, and escapes what is no UTF-8', () => {
+  expect(previewOf(Buffer.from(`a${'键'.repeat(50)}`))).toBe(`a${'键'.repeat(39)}…`);
+  expect(previewOf(Buffer.from('61c3', 'hex'))).toBe('a\\xc3');
+});
+
+test.each([
+  ['a\n', 'text'],
+  [`\ufeff${FAMILY} ${PERSIAN}`, 'text'],
+  ['a\r\n\r\nb', 'crlf'],
+  ['a\r\nb\n', 'hex'],
+  ['a\r\r\n', 'hex'],
+  ['a\0', 'hex'],
+])('%j is edited as %s, and a text field gives back every byte', (value, form) => {
+  const draft = shown(value).draft!;
+  const typed = draft.text.replaceAll(/\r\n?/g, '\n');
+  expect([draft.form, valueOf({ ...draft, text: typed }).toString()]).toEqual([form, value]);
+});
+
+/** From revision 2 on, `p` puts the key and `d` deletes it. */
+function pastOf(changes: string, compacted = 0): Past {
+  const upTo = (at: number): string => changes.slice(0, at - 1);
+  return {
+    versionAt: async (at) => {
+      const life = upTo(at).split('d').at(-1)!;
+      if (at < compacted || !life.includes('p')) return at < compacted ? 'compacted' : 'absent';
+      const [modRevision, version] = [upTo(at).lastIndexOf('p') + 2, life.split('p').length - 1];
+      return { ...KV, modRevision: BigInt(modRevision), version: BigInt(version) };
+    },
+    deletionsUpTo: async (at) => ({
+      revisions: [...upTo(at).matchAll(/d/g)].map(({ index }) => index + 2).filter((each) => each >= compacted),
+      before: compacted === 0 ? 'nothing' : 'compacted',
+    }),
+  };
+}
+
+test.each([
+  ['pp.d.p.', 0, '7:1 5:0 3:2 2:1 nothing'],
+  ['pdpd', 0, '5:0 4:1 3:0 2:1 nothing'],
+  ['pp.d.p.', 4, '7:1 5:0 3:2 compacted'],
+  ['pp.d.p.', 6, '7:1 compacted'],
+  ['...', 0, 'nothing'],
+  ['pd'.repeat(6), 0, '13:0 12:1 11:0 10:1 9:0 8:1 7:0 6:1 5:0 4:1 more'],
+])('the history of %s, compacted at %i, goes on beyond deletions', async (changes, compacted, expected) => {
+  const { rows, before } = await historyOf(pastOf(changes, compacted), changes.length + 1);
+  expect([...rows.map(({ revision, version }) => `${revision}:${version}`), before].join(' ')).toBe(expected);
 });
 
 test('a value with more than 50,000 arrays or objects is shown as text, because it would take long to parse', () => {

@@ -7,6 +7,7 @@ import { useFeed } from '../requests.ts';
 import { count } from '../units.ts';
 import { Answer, counted } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
+import { Stored } from './value.tsx';
 
 /** What is written below the folder, while no key is open. */
 export function Changes(): VNode {
@@ -62,7 +63,9 @@ export function Changes(): VNode {
                     >
                       {key}
                     </a>
-                    <span class="mono muted">{preview}</span>
+                    <span class="mono muted">
+                      <Stored text={preview} />
+                    </span>
                   </li>
                 ))}
               </ol>

@@ -107,8 +107,8 @@ function Compared({ before, after, names }: ComparedProps): VNode {
   return (
     <p>
       {t(
-        'The values cannot be compared here: one is too large, or only one of them is text.',
-        '无法在此比较这两个值：其中一个太大，或者只有一个是文本。',
+        'The values cannot be compared here: one is too large, only one is text, or their lines end differently.',
+        '无法在此比较这两个值：其中一个太大，只有一个是文本，或者行尾不同。',
       )}
     </p>
   );
@@ -138,6 +138,11 @@ function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: 
       : text.length > DRAFT_MAX
         ? t('The value is too long for the console: use synodctl kv put.', '值太长：请使用 synodctl kv put。')
         : undefined;
+  const labels = {
+    text: t('New value', '新值'),
+    crlf: t('New value; its lines are saved with CRLF', '新值（各行以 CRLF 结尾保存）'),
+    hex: t('New value, in hex', '新值（十六进制）'),
+  };
   const condition =
     seen === 0
       ? t('It is saved only if the key does not exist.', '仅当这个键不存在时才会保存。')
@@ -145,7 +150,7 @@ function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: 
   return (
     <>
       <label class="store-label">
-        {form === 'hex' ? t('New value, in hex', '新值（十六进制）') : t('New value', '新值')}
+        {labels[form]}
         <textarea
           ref={field}
           class="mono"

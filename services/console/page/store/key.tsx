@@ -32,7 +32,8 @@ export function KeyCard(): VNode {
   const { store, key, params } = place;
   const [at, older] = [revisionIn(params['rev']), revisionIn(params['older'])];
   const form = FORMS.find((each) => each === params['as']);
-  const { value, failure } = useFeed('store.key', { store, key, at, older, form });
+  const isThorough = params['thorough'] !== undefined;
+  const { value, failure } = useFeed('store.key', { store, key, at, older, form, isThorough });
   // The card stays while another form or revision is on its way, and with it the focus and a draft.
   const kept = useKept(value);
   const { edit, ...editing } = useEdit(store, key);
@@ -181,7 +182,7 @@ function About({ version, place }: { readonly version: Version; readonly place: 
       lease === undefined ? (
         t('none', '无')
       ) : (
-        <a class="mono" href={linkIn(place.params, { tab: 'leases', from: lease })}>
+        <a class="mono" href={linkIn(place.params, { tab: 'leases', lease })}>
           {lease}
         </a>
       ),
@@ -202,14 +203,25 @@ function About({ version, place }: { readonly version: Version; readonly place: 
 function Revisions({ facts: { history, present, earlier = present }, place: { params } }: Shown): VNode {
   const shown = typeof earlier === 'object' ? earlier.revision : undefined;
   const oldest = history.rows.at(-1)?.revision ?? 0;
+  const isFirst = history.rows.at(-1)?.version === 1 && history.before !== 'more';
   const ends: Readonly<Record<History['before'], VNode | string>> = {
     more: <a href={linkTo('store', { ...params, older: String(oldest - 1) })}>{t('Older', '更早')}</a>,
-    creation: t(`The key was created at revision ${oldest}.`, `这个键创建于修订号 ${oldest}。`),
-    compacted: t('Older values are compacted: the store no longer has them.', '更早的值已被压缩，存储不再保留。'),
-    unknown: t(
-      'No recent value was found. synodctl kv history looks through all revisions.',
-      '没有找到近期的值。synodctl kv history 会查看所有修订号。',
-    ),
+    nothing: '',
+    compacted:
+      isFirst || history.rows.length === 0
+        ? t('Earlier revisions are compacted.', '更早的修订号已被压缩。')
+        : t('Older values are compacted: the store no longer has them.', '更早的值已被压缩，存储不再保留。'),
+    unsearched:
+      params['thorough'] === undefined ? (
+        <a href={linkTo('store', { ...params, thorough: '1' })}>
+          {t('Search all revisions for earlier values', '在所有修订号中查找更早的值')}
+        </a>
+      ) : (
+        t(
+          'The search has not come to an end. synodctl kv history has no time limit.',
+          '查找尚未完成。synodctl kv history 没有时间限制。',
+        )
+      ),
   };
   return (
     <div class="store-history">
@@ -221,7 +233,13 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
               aria-current={revision === shown ? 'true' : undefined}
             >
               <b>{t(`rev. ${revision}`, `修订号 ${revision}`)}</b>{' '}
-              <span class="hint">{at === 0 ? t('current', '当前') : t(`version ${version}`, `版本 ${version}`)}</span>
+              <span class="hint">
+                {at === 0
+                  ? t('current', '当前')
+                  : version === 0
+                    ? t('deleted', '已删除')
+                    : t(`version ${version}`, `版本 ${version}`)}
+              </span>
             </a>
           </li>
         ))}
@@ -230,6 +248,7 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
         {params['older'] !== undefined && (
           <a href={linkTo('store', { ...params, older: undefined })}>{t('Newest', '最新')}</a>
         )}
+        {isFirst && <span>{t(`The key was created at revision ${oldest}.`, `这个键创建于修订号 ${oldest}。`)}</span>}
         {ends[history.before]}
       </p>
     </div>

@@ -10,6 +10,7 @@ import { request, useFeed } from '../requests.ts';
 import { andMore, count, duration, minutes } from '../units.ts';
 import { Answer, Pager, counted } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
+import { Stored } from './value.tsx';
 
 /** `0:09`, `59:59`, `5 h` */
 function clockOf(seconds: number): string {
@@ -18,7 +19,8 @@ function clockOf(seconds: number): string {
 
 export function Leases(): VNode {
   const { store, from, params } = usePlace();
-  const loaded = useFeed('store.leases', { store, from });
+  const named = params['lease'];
+  const loaded = useFeed('store.leases', { store, from, lease: named });
   const [doomed, setDoomed] = useState<LeaseRow>();
   const hint = t(
     'A lease runs out unless its owner renews it, and takes its keys with it.',
@@ -29,10 +31,21 @@ export function Leases(): VNode {
       <Answer loaded={loaded}>
         {({ rows, total, next }) => (
           <>
-            <Pager next={next}>{counted(total, 'lease', '个租约')}</Pager>
+            {named === undefined ? (
+              <Pager next={next}>{counted(total, 'lease', '个租约')}</Pager>
+            ) : (
+              <p>
+                <a href={linkIn(params, { tab: 'leases' })}>{t('← All leases', '← 所有租约')}</a>
+              </p>
+            )}
             {rows.length === 0 && (
               <p class="empty">
-                {t('No leases here. Try: synodctl kv lease grant 60', '这里没有租约。试试：synodctl kv lease grant 60')}
+                {named === undefined
+                  ? t(
+                      'No leases here. Try: synodctl kv lease grant 60',
+                      '这里没有租约。试试：synodctl kv lease grant 60',
+                    )
+                  : t('This lease has ended: it ran out, or was revoked.', '这个租约已结束：它已到期，或被撤销。')}
               </p>
             )}
             <ul class="store-leases">
@@ -155,14 +168,14 @@ function Queue({ line, params }: { readonly line: Line; readonly params: Params 
           <li key={key}>
             <span class={hasTurn ? 'store-tag store-turn' : 'store-tag'}>{hasTurn ? first : t('waits', '等待')}</span>
             <a class="mono store-name" href={linkIn(params, { key })}>
-              {preview || key.slice(name.length + 1) || key}
+              <Stored text={preview || key.slice(name.length + 1) || key} />
             </a>
             <span class="hint">
               {t(`in line since rev. ${created}`, `自修订号 ${created} 起排队`)}
               {lease !== undefined && (
                 <>
                   {' · '}
-                  <a href={linkIn(params, { tab: 'leases', from: lease })}>{t('lease', '租约')}</a>
+                  <a href={linkIn(params, { tab: 'leases', lease })}>{t('lease', '租约')}</a>
                 </>
               )}
             </span>

@@ -1,4 +1,4 @@
-/** What the address says in this view. docs/run/console.md lists its parameters. */
+/** What the address says in this view. */
 import { DEFAULT_STORE } from '../../api/store.ts';
 import { linkTo, useAddress } from '../address.ts';
 import type { Address, Params } from '../address.ts';

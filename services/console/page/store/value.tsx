@@ -2,13 +2,30 @@
 import { structuredPatch } from 'diff';
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { isCrlf, splitAtInvisible } from '../../api/characters.ts';
 import type { Field, Version } from '../../api/store.ts';
 import { t } from '../language.ts';
-import { count, size } from '../units.ts';
+import { andMore, count, size } from '../units.ts';
 
 const DIFF_LINES = 400;
 /** Lines that may differ before the search for common ones is given up. */
 const EDITS_MAX = 1_000;
+
+/** Characters of a run that are named. */
+const NAMED_MAX = 8;
+
+/** What is stored, as text. Only what cannot be seen is replaced: by its code point, in a box that no text can imitate. */
+export function Stored({ text }: { readonly text: string }): VNode {
+  const nameOf = (character: string): string =>
+    `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
+  const marked = (run: readonly string[], at: number): VNode => (
+    <bdi key={at} class="store-invisible">
+      {run.slice(0, NAMED_MAX).map(nameOf).join(' ')}
+      {run.length > NAMED_MAX && ` ${andMore(run.length - NAMED_MAX)}`}
+    </bdi>
+  );
+  return <>{splitAtInvisible(text).map((part, at) => (at % 2 === 0 ? part : marked(Array.from(part), at)))}</>;
+}
 
 export function Value({ version }: { readonly version: Version }): VNode {
   const { fields, text, form, bytes, isCut } = version;
@@ -24,8 +41,15 @@ export function Value({ version }: { readonly version: Version }): VNode {
         </p>
       )}
       <div class={`store-value store-${form}`} role="group" aria-label={t('Value', '值')} tabIndex={0}>
-        {fields === undefined ? <pre>{text}</pre> : <Fields fields={fields} />}
+        {fields === undefined ? (
+          <pre>
+            <Stored text={text} />
+          </pre>
+        ) : (
+          <Fields fields={fields} />
+        )}
       </div>
+      {form === 'text' && isCrlf(text) && <p class="hint">{t('Its lines end with CRLF.', '各行以 CRLF 结尾。')}</p>}
       {fields?.some(({ name }) => name.startsWith('#')) === true && (
         <p class="hint">
           {t(
@@ -45,7 +69,10 @@ function Fields({ fields }: { readonly fields: readonly Field[] }): VNode {
         <li key={at}>
           {inner === undefined ? (
             <>
-              <span class="store-field">{name}:</span> {value}
+              <span class="store-field">
+                <Stored text={name} />:
+              </span>{' '}
+              <Stored text={value ?? ''} />
             </>
           ) : (
             <details open={name !== 'managedFields'}>
@@ -61,6 +88,8 @@ function Fields({ fields }: { readonly fields: readonly Field[] }): VNode {
 
 /** Lines that begin with `-`, `+` or a space; `@` begins a part. */
 function linesOf(before: string, after: string): string[] {
+  // Carriage returns are marked only where they may be the difference.
+  if (isCrlf(before) && isCrlf(after)) return linesOf(before.replaceAll('\r', ''), after.replaceAll('\r', ''));
   const ended = (text: string): string => (text === '' ? '' : `${text}\n`);
   const options = { context: 3, maxEditLength: EDITS_MAX };
   const patch = structuredPatch('', '', ended(before), ended(after), '', '', options);
@@ -103,11 +132,21 @@ export function Diff({ before, after, names, isCut = false, differ = false }: Di
         )}
         {lines.slice(0, DIFF_LINES).map((line, at) => {
           const rest = line.slice(1);
-          if (line.startsWith('-')) return <del key={at}>− {rest}</del>;
-          if (line.startsWith('+')) return <ins key={at}>+ {rest}</ins>;
+          if (line.startsWith('-'))
+            return (
+              <del key={at}>
+                − <Stored text={rest} />
+              </del>
+            );
+          if (line.startsWith('+'))
+            return (
+              <ins key={at}>
+                + <Stored text={rest} />
+              </ins>
+            );
           return (
             <p key={at} class="muted">
-              {line.startsWith('@') ? t(`⋯ line ${rest}`, `⋯ 第 ${rest} 行`) : `  ${rest}`}
+              {line.startsWith('@') ? t(`⋯ line ${rest}`, `⋯ 第 ${rest} 行`) : <Stored text={`  ${rest}`} />}
             </p>
           );
         })}

@@ -8,12 +8,10 @@ import type { RequestOp } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Draft, Guarded, Written } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
 import { keyAt } from './key.ts';
+import { valueOf } from './value.ts';
 
 export async function putKey(client: StoreClient, wish: Guarded & Draft): Promise<Written> {
-  if (wish.form === 'text') return write(client, wish, Buffer.from(wish.text));
-  const digits = wish.text.replaceAll(/\s/g, '');
-  if (digits.length % 2 === 0 && /^[0-9a-f]*$/i.test(digits)) return write(client, wish, Buffer.from(digits, 'hex'));
-  throw new SynodError('INVALID_ARGUMENT', 'the value is not an even number of hex digits');
+  return write(client, wish, valueOf(wish));
 }
 
 export async function restoreKey(client: StoreClient, wish: Guarded & { readonly at: number }): Promise<Written> {

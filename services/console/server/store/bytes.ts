@@ -1,9 +1,10 @@
 /** Any bytes as a text that can be read, typed and put into an address. Unlike base64, it keeps the slashes of a key, and its prefixes. */
 import { isUtf8 } from 'node:buffer';
+import { StringDecoder } from 'node:string_decoder';
+import { INVISIBLE } from '../../api/characters.ts';
 
 export const PREVIEW_BYTES = 120;
-/** The backslash, and what would be invisible or turn a line round. */
-const HIDDEN = /[\\\p{Cc}\p{Cf}\u2028\u2029]/gu;
+const ESCAPED = new RegExp(String.raw`\\|${INVISIBLE}`, 'gu');
 
 /** The same memory. */
 export function bufferOf(bytes: Uint8Array): Buffer {
@@ -33,7 +34,7 @@ function lengthAfter(first: number): number {
 }
 
 function visible(text: string): string {
-  return text.replaceAll(HIDDEN, (each) =>
+  return text.replaceAll(ESCAPED, (each) =>
     each < '\x80' ? escaped(each.charCodeAt(0)) : Array.from(Buffer.from(each), escaped).join(''),
   );
 }
@@ -51,7 +52,10 @@ export function keyBytes(text: string): Buffer {
   return Buffer.concat(parts);
 }
 
-/** The beginning of a value, on one line. */
+/** The beginning of a value: as text, or with escapes if it is no UTF-8. */
 export function previewOf(value: Uint8Array): string {
-  return keyText(value.subarray(0, PREVIEW_BYTES)) + (value.length > PREVIEW_BYTES ? '…' : '');
+  const [head, isCut] = [bufferOf(value).subarray(0, PREVIEW_BYTES), value.length > PREVIEW_BYTES];
+  // This leaves out a character that is cut in two.
+  const text = isCut ? new StringDecoder().write(head) : head.toString();
+  return (text.includes('\ufffd') ? keyText(head) : text) + (isCut ? '…' : '');
 }

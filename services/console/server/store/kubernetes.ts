@@ -1,9 +1,8 @@
 /**
- * Objects as Kubernetes stores them: JSON, or `k8s\0` and a protobuf envelope. Without the schemas of the kinds, only the envelope and the
+ * Objects as Kubernetes stores them: `k8s\0` and a protobuf envelope. Without the schemas of the kinds, only the envelope and the
  * metadata have names; other fields go by their numbers, and what they hold is a guess.
  */
 import { isUtf8 } from 'node:buffer';
-import { showLine } from '../../../../shared/ops/text.ts';
 import type { Field } from '../../api/store.ts';
 
 const MAGIC = Buffer.from('k8s\0');
@@ -53,23 +52,12 @@ export interface KubernetesObject {
   readonly isCut: boolean;
 }
 
-/** Undefined if the value is none. `json`: the value, if it is JSON. */
-export function kubernetesOf(value: Buffer, json: unknown): KubernetesObject | undefined {
+/** Undefined if the value is none. */
+export function kubernetesOf(value: Buffer): KubernetesObject | undefined {
+  if (!value.subarray(0, MAGIC.length).equals(MAGIC)) return undefined;
   const tree = new Tree();
-  const fields = value.subarray(0, MAGIC.length).equals(MAGIC)
-    ? tree.ofEnvelope(value.subarray(MAGIC.length))
-    : isObject(json) && typeof json['apiVersion'] === 'string' && typeof json['kind'] === 'string'
-      ? tree.ofJson(json, 0)
-      : undefined;
+  const fields = tree.ofEnvelope(value.subarray(MAGIC.length));
   return fields && { fields, isCut: tree.isCut };
-}
-
-/** A text has quotes where it would look like something else, and a number says so where parsing may have rounded it. */
-function scalarOf(value: unknown): string {
-  if (typeof value === 'string' && !/^(?:true|false|null|\{\}|\[\]|-?\d+(?:\.\d+)?(?:e[+-]\d+)?)$|^["≈]/.test(value))
-    return value;
-  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return `≈ ${value}`;
-  return JSON.stringify(value);
 }
 
 /** Makes fields until there are too many. */
@@ -87,17 +75,6 @@ class Tree {
       ...this.#ofMessage(type, { 1: ['apiVersion'], 2: ['kind'] }, 0),
       ...(object === undefined ? [this.#leaf('raw', raw)] : this.#ofMessage(object, { 1: ['metadata', METADATA] }, 0)),
     ];
-  }
-
-  ofJson(object: object, depth: number): Field[] {
-    const fields: Field[] = [];
-    for (const [name, value] of Object.entries(object) as [string, unknown][]) {
-      if (!this.#hasRoom(depth)) break;
-      if (isObject(value) && Object.keys(value).length > 0)
-        fields.push({ name: this.#short(name), fields: this.ofJson(value, depth + 1) });
-      else fields.push(this.#leaf(name, scalarOf(value)));
-    }
-    return fields;
   }
 
   #ofMessage(parts: readonly Part[], schema: Schema, depth: number): Field[] {
@@ -138,7 +115,7 @@ class Tree {
     this.isCut ||= isLong;
     // Long texts use up the room as well.
     this.#left -= Math.floor(Math.min(text.length, TEXT_MAX) / 100);
-    return (isLong ? `${text.slice(0, TEXT_MAX)}…` : text).split('\n').map(showLine).join('\n');
+    return isLong ? `${text.slice(0, TEXT_MAX)}…` : text;
   }
 
   #hasRoom(depth: number): boolean {
@@ -146,10 +123,6 @@ class Tree {
     this.isCut ||= !hasRoom;
     return hasRoom;
   }
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null;
 }
 
 /** Many words are valid messages by chance. Messages nearly always have a control character: the tag of field 1 is a line feed. */

@@ -38,15 +38,13 @@ interface Known {
 
 export function followLeases(
   client: StoreClient,
-  wish: Paged,
+  wish: Paged & { readonly lease?: string | undefined },
   signal: AbortSignal,
   all: LeaseIds,
 ): AsyncIterable<Leases> {
   const look = async (): Promise<Leases> => {
     const { ids: listed, total } = await idsFrom(client, wish, signal, all);
-    // A link may name a lease that is newer than the list.
-    const named = wish.from === '' ? undefined : BigInt.asIntN(64, readLease(wish.from));
-    const ids = named === undefined ? listed : [named, ...listed.filter((id) => id !== named)];
+    const ids = wish.lease === undefined ? listed : [readLease(wish.lease)];
     const rows = await leasesOf(client, ids.slice(0, LEASE_ROWS), signal, (lease) => ({
       id: leaseText(lease.ID),
       left: Number(lease.TTL),

@@ -1,9 +1,10 @@
 /** A value in the forms that suit it. */
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { showLine } from '../../../../shared/ops/text.ts';
+import { SynodError } from '../../../../shared/base/errors.ts';
 import { leaseText } from '../../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { isCrlf } from '../../api/characters.ts';
 import { DRAFT_MAX } from '../../api/store.ts';
 import type { Draft, Field, Form, Version } from '../../api/store.ts';
 import { bufferOf } from './bytes.ts';
@@ -20,11 +21,10 @@ const PARTS_MAX = 50_000;
 export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
   const value = bufferOf(kv.value);
   const text = isUtf8(value) ? value.toString() : undefined;
-  const json = jsonOf(text);
-  const object = kubernetesOf(value, json);
+  const object = kubernetesOf(value);
   const isPlain = text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text);
   const forms: Form[] = isPlain ? ['text', 'hex'] : ['hex', 'text'];
-  if (json !== undefined) forms.unshift('json');
+  if (text !== undefined && isJson(text)) forms.unshift('json');
   if (object !== undefined) forms.unshift('kubernetes');
   const form = forms.find((each) => each === wanted) ?? forms[0] ?? 'hex';
   const shown = {
@@ -43,17 +43,16 @@ export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
     forms,
     form,
     ...shown,
-    // A text field of a browser drops carriage returns.
-    draft: draftOf(value, isPlain && !text.includes('\r') ? text : undefined),
+    draft: draftOf(value, isPlain ? text : undefined),
   };
 }
 
 /** Only objects and arrays. */
-function jsonOf(text: string | undefined): unknown {
+function isJson(text: string): boolean {
   try {
-    return text !== undefined && /^\s*[[{]/.test(text) && hasFewParts(text) ? JSON.parse(text) : undefined;
+    return /^\s*[[{]/.test(text) && hasFewParts(text) && JSON.parse(text) !== undefined;
   } catch {
-    return undefined;
+    return false;
   }
 }
 
@@ -63,14 +62,8 @@ function hasFewParts(text: string): boolean {
   return false;
 }
 
-/** Piece by piece, because an escape is several times as long as its character. */
 function cut(whole: string): Pick<Version, 'text' | 'isCut'> {
-  let text = '';
-  for (const [piece] of whole.matchAll(/[^]{1,1024}/gu)) {
-    if (text.length >= SHOWN_MAX) return { text, isCut: true };
-    text += piece.replaceAll(/[^\t\n]+/g, showLine);
-  }
-  return { text, isCut: false };
+  return { text: whole.slice(0, SHOWN_MAX), isCut: whole.length > SHOWN_MAX };
 }
 
 /** Token by token: parsing would round large numbers, and drop repeated names. It stops once there is too much to show. */
@@ -81,7 +74,7 @@ function indented(json: string): string {
     text += token === ':' ? ': ' : token;
     if (token === '{' || token === '[') depth++;
     if (['{', '[', ','].includes(token)) text += `\n${'  '.repeat(depth)}`;
-    if (text.length > 2 * SHOWN_MAX) break;
+    if (text.length > SHOWN_MAX) break;
   }
   return text;
 }
@@ -109,7 +102,18 @@ function dumpOf(value: Buffer): string {
   return lines.join('\n');
 }
 
+/** In hex unless a text field gives back every byte. */
 function draftOf(value: Buffer, text: string | undefined): Draft | undefined {
-  if (text !== undefined) return text.length > DRAFT_MAX ? undefined : { form: 'text', text };
+  if (text !== undefined && (!text.includes('\r') || isCrlf(text))) {
+    const lines = text.replaceAll('\r', '');
+    return lines.length > DRAFT_MAX ? undefined : { form: lines === text ? 'text' : 'crlf', text: lines };
+  }
   return 3 * value.length > DRAFT_MAX ? undefined : { form: 'hex', text: rowsOf(value).map(digitsOf).join('\n') };
+}
+
+export function valueOf({ form, text }: Draft): Buffer {
+  if (form !== 'hex') return Buffer.from(form === 'crlf' ? text.replaceAll(/\r?\n/g, '\r\n') : text);
+  const digits = text.replaceAll(/\s/g, '');
+  if (digits.length % 2 === 0 && /^[0-9a-f]*$/i.test(digits)) return Buffer.from(digits, 'hex');
+  throw new SynodError('INVALID_ARGUMENT', 'the value is not an even number of hex digits');
 }
