@@ -4,13 +4,15 @@ import type { Configuration } from './configuration.ts';
 
 export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
 
+type Words = Readonly<Record<'en' | 'zh', string>>;
+
 /** In the order in which a change names them. */
-const STEPS: Readonly<Record<Difference, string>> = {
-  disk: 'replace',
-  moves: 'move',
-  joins: 'add',
-  leaves: 'remove',
-  quorum: 'set the quorum system',
+const STEPS: Readonly<Record<Difference, Words>> = {
+  disk: { en: 'replace', zh: '替换接受者' },
+  moves: { en: 'move', zh: '迁移接受者' },
+  joins: { en: 'add', zh: '添加接受者' },
+  leaves: { en: 'remove', zh: '移除接受者' },
+  quorum: { en: 'set the quorum system', zh: '设置法定人数系统' },
 };
 
 interface Step {
@@ -45,14 +47,21 @@ export function differencesOf(present: Configuration, successor: Configuration):
  * so they are shown only as a remark.
  */
 export function changeText(history: readonly Configuration[], next: Configuration): string {
-  if (next.number === 1) return 'the first, from the settings';
+  return changeWords(history, next).en;
+}
+
+/** The same in both languages of the console. */
+export function changeWords(history: readonly Configuration[], next: Configuration): Words {
+  if (next.number === 1) return { en: 'the first, from the settings', zh: '第一个配置，来自设置' };
   const previous = history.find(({ id }) => id === next.previous);
-  if (previous === undefined) return 'change not known';
+  if (previous === undefined) return { en: 'change not known', zh: '变更内容未知' };
   const differences = differencesOf(previous, next);
-  const steps = Object.entries(STEPS).flatMap(([kind, step]) =>
-    differences
-      .filter((each) => each.kind === kind)
-      .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${acceptor}`)),
-  );
-  return steps.join(', ') || 'the same acceptors and quorum system';
+  if (differences.length === 0) return { en: 'the same acceptors and quorum system', zh: '接受者和法定人数系统不变' };
+  const stepsIn = (language: keyof Words): string[] =>
+    Object.entries(STEPS).flatMap(([kind, { [language]: step }]) =>
+      differences
+        .filter((each) => each.kind === kind)
+        .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${acceptor}`)),
+    );
+  return { en: stepsIn('en').join(', '), zh: stepsIn('zh').join('，') };
 }

@@ -135,3 +135,19 @@ export async function barriersOf(page: Playwright.Page): Promise<string[]> {
     ...(isTooWide ? ['the page is wider than the window'] : []),
   ];
 }
+
+/** Those that are names, units, commands or paths in Chinese, too. */
+const NO_WORDS = /synodctl[ a-z-]*|npm start|Synod|Paxos|English|JSON|CRLF|[KMGT]iB|--[\w-]+|[\w-]+(?:[./][\w#-]+)+/g;
+
+/** Turns the page to Chinese and back. Returns the English words that it showed, outside of code and of what users have named. */
+export async function englishIn(page: Playwright.Page): Promise<string[]> {
+  await page.getByRole('button', { name: '中文' }).click();
+  const back = page.getByRole('button', { name: 'English' });
+  await back.waitFor();
+  const shown = await page.evaluate<string>(`[...document.querySelectorAll('body *')]
+    .filter((each) => each.checkVisibility() && !each.closest('code, pre, bdi, .mono, .source'))
+    .flatMap((each) => [...each.childNodes].filter((node) => node instanceof Text).map(({ data }) => data))
+    .join('\\n')`);
+  await back.click();
+  return shown.replaceAll(NO_WORDS, '').match(/[a-z]{3,}[ a-z]*/gi) ?? [];
+}

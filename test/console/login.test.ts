@@ -119,6 +119,24 @@ test('below a path of a proxy, the page shows only a form until the token is rig
   proxy.close().closeAllConnections();
 });
 
+test('over TLS, a link leads through the form to its view, and the certificate of an operator needs no form', async () => {
+  const { ca, cert, key } = filesFor(ours, LEARNER);
+  const { url } = await start({ token: TOKEN, https: { cert, key, users: { ca, cluster: 'prod' } } });
+  const link = `${url}#/play?tour=basic`;
+  // The browser does not know the authority of this test.
+  const options = { ...SIGNED_OUT, ignoreHTTPSErrors: true };
+  const byToken = await openTab(browser, link, options);
+  await byToken.page.getByLabel('Token').fill(TOKEN);
+  await byToken.page.keyboard.press('Enter');
+  const user = filesFor(ours, 'operator/admin');
+  const clientCertificates = [{ origin: new URL(url).origin, certPath: user.cert, keyPath: user.key }];
+  const byCertificate = await openTab(browser, link, { ...options, clientCertificates });
+  for (const { page, troubles } of [byToken, byCertificate]) {
+    await page.getByRole('heading', { name: 'Tour: A duel' }).waitFor();
+    expect([await page.evaluate('location.protocol'), troubles]).toEqual(['https:', []]);
+  }
+});
+
 test('a console that has files for TLS shows nothing without a login', async () => {
   const { url, signInUrl } = await start({ env: { ...env, ...tlsVariables(filesFor(ours, 'operator/admin')) } });
   expect([(await send(url, 'api/session')).status, (await send(signInUrl, 'api/session')).status]).toEqual([401, 200]);

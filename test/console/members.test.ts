@@ -17,7 +17,7 @@ import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
 import { ask } from '../../shared/ops/reach.ts';
 import { ProposerServiceService as Proposer } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, eventually } from '../support/cluster.ts';
-import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, testConsole, TOKEN } from './browser.ts';
+import { appears, barriersOf, englishIn, HANGS_MS, launchBrowser, openTab, testConsole, TOKEN } from './browser.ts';
 
 let browser: Browser;
 let harness: Harness;
@@ -206,8 +206,9 @@ test('a leader is moved as previewed, and not if another one leads than the prev
   await page.close();
 });
 
-test('an acceptor that has lost its disk is shown, and replaced until the change is done', async () => {
-  const { page, troubles } = await openTab(browser, `${served.url}#/members`);
+test('an acceptor that has lost its disk is shown, and replaced with the progress in view, in a small window', async () => {
+  const viewport = { width: 360, height: 700 };
+  const { page, troubles } = await openTab(browser, `${served.url}#/members`, { viewport });
   const before = await current();
   const old = before.members[2]!.disk;
   await harness.end('acceptor', 3);
@@ -216,6 +217,10 @@ test('an acceptor that has lost its disk is shown, and replaced until the change
   rmSync(harness.member('acceptor', 3).data!, { recursive: true });
   await harness.cluster.restart('acceptor', 3);
   await page.locator('tr', { hasText: /^acceptor 3\s*lost its disk/ }).waitFor();
+  expect(await englishIn(page)).toEqual([]);
+  expect(
+    await page.locator('.members-leader a', { hasText: 'orders' }).evaluate((name) => name.getClientRects().length),
+  ).toBe(1);
   await page.getByLabel('Replace acceptor 3').first().click();
   const words = new RegExp(
     `the votes on disk ${old} never count again.*With those that can vote\\s+not every loss\\s+any 1 loss`,
@@ -227,7 +232,11 @@ test('an acceptor that has lost its disk is shown, and replaced until the change
   const after = await change(page, 'Replace', words, before);
   expect([after.change, after.members[2]!.disk === old]).toEqual(['replace 3', false]);
   await page.getByText(`Configuration ${after.number}`, { exact: true }).waitFor();
-  await page.getByText('The change is done: 3 of 3 acceptors are complete').waitFor();
+  const notice = page.getByRole('region', { name: `The change to configuration ${after.number}` });
+  await notice.getByText('The change is done: 3 of 3 acceptors are complete').waitFor();
+  const { y, height } = (await notice.boundingBox())!;
+  expect([y >= 0, y + height <= viewport.height]).toEqual([true, true]);
+  expect(await englishIn(page)).toEqual([]);
   await page.getByText('survive the loss of any one of them').waitFor();
   await client.propose('orders', 'afterwards');
   expect(troubles).toEqual([]);

@@ -13,7 +13,16 @@ import { faults } from '../../shared/client/faults.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
 import { parseEndpoints } from '../../shared/ops/endpoints.ts';
 import { eventually } from '../support/cluster.ts';
-import { barriersOf, HANGS_MS, launchBrowser, noteRepeat, openTab, patiently, testConsole } from './browser.ts';
+import {
+  barriersOf,
+  englishIn,
+  HANGS_MS,
+  launchBrowser,
+  noteRepeat,
+  openTab,
+  patiently,
+  testConsole,
+} from './browser.ts';
 
 const SMALL = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' } as const;
 const WIDE = { width: 2560, height: 1440 };
@@ -67,6 +76,11 @@ async function outcome(page: Page, words: RegExp): Promise<string> {
   return /\d+/.exec(told ?? '')?.[0] ?? '';
 }
 
+/** The newest first. */
+function storyOf(page: Page): Promise<string[]> {
+  return page.locator('.pl-story .state').allInnerTexts();
+}
+
 async function healed(page: Page): Promise<void> {
   await eventually('no member has a fault', async () => (await inForce()).length === 0);
   await page.getByText(/^None\./).waitFor();
@@ -93,6 +107,12 @@ test('the first task goes on without one acceptor, stops without two, and the va
   expect(await inForce()).toEqual(['console.isolate.acceptor-1 both', 'console.isolate.acceptor-3 both']);
   const stuck = `probe ${await outcome(page, /stuck: 1 of 3 acceptors can vote, and it takes 2/)}`;
   await page.getByText('The cluster cannot decide: no quorum').first().waitFor();
+  await page.locator('.pl-hint').getByText('It has stopped: too few acceptors can vote.').waitFor();
+  const lines = await storyOf(page);
+  const afterCut = lines.slice(0, lines.indexOf('Fault: acceptor 1 is cut off from all members.'));
+  expect(afterCut[0]).toMatch(/^Value \d+ is stuck: [01] of 3 acceptors can vote, and it takes 2\.$/);
+  expect(afterCut.filter((line) => !/was chosen|waits\. Members take|can vote, and it takes 2/.test(line))).toEqual([]);
+  expect(await englishIn(page)).toEqual([]);
   expect(await barriersOf(page)).toEqual([]);
 
   await click(page, 'Bring back acceptor 3');
@@ -108,8 +128,21 @@ test('the first task goes on without one acceptor, stops without two, and the va
     return logs.length > 0 && logs;
   });
   expect(limits).toMatchObject([{ log: PROBE_LOG, slots: PROBE_SLOTS }]);
+
+  await page.reload();
+  await click(page, 'Start over');
+  await click(page, 'Let me play');
+  await healed(page);
+  await page.locator('[data-step=spare]').waitFor();
+
+  await click(page, 'Cut off acceptor 1');
+  await click(page, 'Cut off acceptor 2');
+  await outcome(page, /is stuck/);
   await click(page, 'Stop and heal');
   await healed(page);
+  await page.locator('.pl-story li').first().getByText('Healed: the faults of this console.').waitFor();
+  expect(await page.locator('.pl-task').innerText()).not.toMatch(/stuck|It has stopped/);
+  await page.getByRole('heading', { name: /^The cluster can decide/ }).waitFor();
   expect(troubles).toEqual([]);
 });
 
@@ -153,13 +186,14 @@ async function cutOffInTour() {
   await click(tab.page, 'Play');
   if (!(await toldOf(tab.page, 'Step 2: '))) return false;
   expect(await inForce()).toEqual([]);
-  await click(tab.page, 'Next');
+  await tab.page.getByRole('button', { name: 'Next' }).dblclick();
   if (!(await toldOf(tab.page, 'Step 3: '))) return false;
+  expect(await tab.page.getByRole('alert').allInnerTexts()).toEqual([]);
   expect(await inForce()).not.toEqual([]);
   return { ...tab, served, url };
 }
 
-test('a tour waits for Next, all its statements hold, and a second page sees it in Chinese', async () => {
+test('a tour takes one step for a double click on Next, all its statements hold, and a second page sees it in Chinese', async () => {
   const { page, troubles, url } = await eventually('a tour is played to its end', async () => {
     const tour = await cutOffInTour();
     if (tour === false) return false;
@@ -167,6 +201,7 @@ test('a tour waits for Next, all its statements hold, and a second page sees it 
     return (await toldOf(tour.page, 'All 8 statements match the members’ events. Its faults are healed.')) && tour;
   });
   expect(await page.locator('[data-holds=true]').count()).toBe(8);
+  expect(await englishIn(page)).toEqual([]);
   expect(await page.locator('.pl-chart').first().innerText()).toContain('learned slot');
   expect(await inForce()).toEqual([]);
   expect(await barriersOf(page)).toEqual([]);

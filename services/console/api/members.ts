@@ -1,8 +1,6 @@
 /** The view "members". Acceptors are named by their ids, sizes are bytes, times are milliseconds. */
-import type { Some, Trouble } from './overview.ts';
+import type { Some, Trouble, Verdict } from './overview.ts';
 import type { Act, Feed, Health, Nothing, Query, Role, Text, Told } from './protocol.ts';
-
-export type Problem = Pick<Trouble, 'key' | 'health' | 'member' | 'title'>;
 
 export interface Seat {
   readonly id: number;
@@ -82,7 +80,7 @@ export interface MemberRow {
   /** How long a sync of its journal takes. */
   readonly syncMs?: number | undefined;
   readonly storeBytes?: number | undefined;
-  /** In the log where it is furthest behind. */
+  /** Of what was chosen some seconds ago. `log`: where it lacks most. */
   readonly lag?: { readonly slots: number; readonly log: string; readonly waitsFor: string } | undefined;
   readonly leads?: number | undefined;
   /** The fullest one, unless all are empty. */
@@ -91,7 +89,7 @@ export interface MemberRow {
 }
 
 export interface MemberDetail extends MemberRow {
-  readonly problems: readonly Problem[];
+  readonly problems: readonly Trouble[];
   readonly queues: readonly QueueRow[];
   readonly links: readonly {
     readonly role: Role;
@@ -105,8 +103,8 @@ export interface PastConfiguration {
   readonly number: number;
   readonly acceptors: readonly number[];
   readonly quorum: string;
-  /** Empty, like `by`, and `atMs` 0, in the first. */
-  readonly change: string;
+  readonly change: Text;
+  /** Empty, and `atMs` 0, in the first. */
   readonly by: string;
   readonly atMs: number;
 }
@@ -125,9 +123,9 @@ export interface ChangeProgress {
 }
 
 export interface Members {
-  readonly verdict: Told;
-  /** Those of the overview. */
-  readonly problems: Some<Problem>;
+  /** This and the problems are those of the overview. */
+  readonly verdict: Verdict;
+  readonly problems: Some<Trouble>;
   /** What else an operator should know first. */
   readonly remarks: readonly Told[];
   /** Undefined: the members that answer do not report the quorum system. */
@@ -140,11 +138,10 @@ export interface Members {
   readonly progress: ChangeProgress | undefined;
   readonly members: readonly MemberRow[];
   readonly hasTls: boolean;
-  /** The first few by name, and how many other logs have a leader. */
-  readonly leaders: readonly { readonly log: string; readonly leader: number; readonly canMove: boolean }[];
-  readonly leadersMore: number;
-  /** Lag is measured in at most so many logs, the first by name. */
-  readonly logsMax: number;
+  /** By name; Synod's own logs last. */
+  readonly leaders: Some<{ readonly log: string; readonly leader: number; readonly canMove: boolean }>;
+  /** If the cluster has more logs: leaders and lag are known for so many, the first by name. */
+  readonly logsMax: number | undefined;
 }
 
 export const VERBS = ['replace', 'add', 'remove', 'quorum'] as const;

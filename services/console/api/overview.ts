@@ -39,6 +39,8 @@ export interface Trouble extends Since {
   readonly label: Text;
   /** Names the member. */
   readonly title: Text;
+  /** What the member or the system said itself. May be empty. */
+  readonly quote: string;
   readonly detail: Text;
 }
 
@@ -92,6 +94,18 @@ export interface Wait extends Since {
   readonly log?: string;
   readonly what: Text;
   readonly forWhat: Text;
+  readonly quote?: string;
+}
+
+export interface Backup {
+  readonly health: Health;
+  /** Its folder or URL. */
+  readonly target: string;
+  /** Of the newest point that can be restored. */
+  readonly ageMs: number;
+  readonly bytes: number;
+  /** Every moment within one can be restored. The newest first. */
+  readonly spans: Some<{ readonly fromMs: number; readonly toMs: number }>;
 }
 
 /** The first of a list, and how many there are. */
@@ -111,6 +125,8 @@ export interface Overview {
   readonly hearings: readonly Hearing[];
   readonly logs: Some<LogLine>;
   readonly waits: Some<Wait>;
+  /** Undefined: no learner that answers knows of one. */
+  readonly backup?: Backup | undefined;
   /** Of a recording: its first and its last event. */
   readonly span?: { readonly firstAtMs: number; readonly lastAtMs: number };
 }

@@ -27,6 +27,8 @@ export interface FaultLine {
   /** Null: somebody else injected it, with synodctl or in a tour. */
   readonly hurt: Hurt | null;
   readonly text: Text;
+  /** Without a `hurt`: what it does, in English. */
+  readonly quote?: string;
   /** The directions of a link that it cuts. */
   readonly cuts: readonly { readonly from: Who; readonly to: Who }[];
   /** Null: it has no end. */
@@ -116,14 +118,14 @@ export interface Tour {
   /** The scene that waits for `tour.next`. */
   readonly next: Text | null;
   /** Why it began again. */
-  readonly note: Text | null;
-  /** How it ended, and whether its faults are healed. `cause`: of a failure, in English. */
-  readonly end: (Told & { readonly cause: string | null }) | null;
+  readonly note: Told | null;
+  /** How it ended, and whether its faults are healed. */
+  readonly end: Told | null;
 }
 
 export interface PlayApi {
   readonly play: Feed<Nothing, Playground>;
-  /** Starts the probe, and the first task from its first step. The probe stops when no page has followed `play` for a while. */
+  /** Starts the probe, and the first task from its first step. If it runs already, the console's faults are healed. The probe stops when no page has followed `play` for a while. */
   readonly 'play.start': Act<Nothing, Nothing>;
   /** Stops the probe, and heals the faults that the console injected. */
   readonly 'play.stop': Act<Nothing, Nothing>;
@@ -134,7 +136,7 @@ export interface PlayApi {
   /** The tour that runs, or the last one. It stops when no page has followed it for a while. */
   readonly tour: Feed<Nothing, { readonly tour: Tour | null }>;
   readonly 'tour.start': Act<{ readonly name: TourName }, Nothing>;
-  /** `played`: the number of scenes that the page has seen, so that two clicks do not play two. */
+  /** `played`: the number of scenes that the page has seen, so that a second click does nothing. */
   readonly 'tour.next': Act<{ readonly played: number }, Nothing>;
   /** Resolves when the tour has its `end`. */
   readonly 'tour.stop': Act<Nothing, Nothing>;

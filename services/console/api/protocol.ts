@@ -3,7 +3,7 @@
  * that both sides can use them. Every request is `POST api/NAME` with a JSON body.
  */
 
-/** Words for people, in both languages. What a member said itself is English in both. */
+/** Words for people, in both languages. What a member said itself is English, and stands beside them as a `quote`. */
 export interface Text {
   readonly en: string;
   readonly zh: string;
@@ -56,6 +56,7 @@ export type Health = 'good' | 'warn' | 'bad' | 'unknown';
 export interface Told {
   readonly health: Health;
   readonly text: Text;
+  readonly quote?: string | undefined;
 }
 
 export type Role = 'proposer' | 'acceptor' | 'learner';

@@ -1,4 +1,4 @@
-import type { Nothing, Query, Right } from './protocol.ts';
+import type { Nothing, Query, Right, Text } from './protocol.ts';
 
 /** What this console shows, and what its user may do. */
 export interface Session {
@@ -6,7 +6,7 @@ export interface Session {
   /** A running cluster, or a recording: a saved trace or a seed of the simulator. */
   readonly source: 'cluster' | 'recording';
   /** Where the cluster is, or which recording this is. */
-  readonly name: string;
+  readonly name: Text;
   readonly rights: readonly Right[];
 }
 

@@ -55,8 +55,8 @@ export function LoginPage({ why }: { readonly why: string }): VNode {
         <h1>{t('Sign in to Synod', '登录 Synod')}</h1>
         <TokenForm />
         <details class="hint">
-          <summary>{t('What the server said', '服务器的答复')}</summary>
-          {why}
+          <summary>{t('What the server said', '服务器的答复（英文）')}</summary>
+          <span lang="en">{why}</span>
         </details>
       </div>
       <Notices />

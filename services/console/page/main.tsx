@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Session } from '../api/session.ts';
 import { linkTo, useAddress } from './address.ts';
-import { isChinese, t } from './language.ts';
+import { isChinese, said, t } from './language.ts';
 import { LogoutButton, LoginPage } from './login.tsx';
 import { MembersView } from './members/view.tsx';
 import { OverviewView } from './overview/view.tsx';
@@ -47,7 +47,7 @@ function Guarded({ Body }: Pick<View, 'Body'>): VNode {
   const [error] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, unknown];
   if (error === undefined) return <Body />;
   const message = `${t('This view has a bug:', '此视图有缺陷：')} ${error instanceof Error ? error.message : ''}`;
-  return <Failed failure={{ code: 'INTERNAL', message, outcome: 'none' }} />;
+  return <Failed failure={{ code: 'INTERNAL', message, outcome: 'none', isOwn: true }} />;
 }
 
 function Preferences({ onChange }: { readonly onChange: () => void }): VNode {
@@ -107,8 +107,8 @@ function Frame({ session }: { readonly session: Session }): VNode {
             </a>
           ))}
         </nav>
-        <span class="source" title={session.name}>
-          {session.name}
+        <span class="source" title={said(session.name)}>
+          {said(session.name)}
           {session.rights.length === 0 && ` · ${t('read-only', '只读')}`}
         </span>
         <Preferences onChange={() => setChanges((changes) => changes + 1)} />

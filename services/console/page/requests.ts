@@ -66,6 +66,7 @@ export async function signIn(token: string): Promise<void> {
     throw new RequestError({
       ...failure,
       message: t('This is not the token of this console.', '这不是此控制台的令牌。'),
+      isOwn: true,
     });
   });
   holdToken(token);

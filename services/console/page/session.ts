@@ -2,7 +2,12 @@ import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { Session } from '../api/session.ts';
 
-export const SessionContext = createContext<Session>({ version: '', source: 'cluster', name: '', rights: [] });
+export const SessionContext = createContext<Session>({
+  version: '',
+  source: 'cluster',
+  name: { en: '', zh: '' },
+  rights: [],
+});
 
 export function useSession(): Session {
   return useContext(SessionContext);

@@ -7,8 +7,9 @@ export function duration(ms: number): string {
   if (ms < 999.5) return `${short(ms)} ms`;
   const seconds = ms / 1_000;
   if (seconds < 120) return `${short(seconds)} s`;
-  if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} d`;
+  if (seconds < 7_200) return `${Math.floor(seconds / 60)} ${t('min', '分钟')}`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} ${t('h', '小时')}`;
+  return `${Math.floor(seconds / 86_400)} ${t('d', '天')}`;
 }
 
 /** `512 B`, `3.2 MiB` */
@@ -25,6 +26,11 @@ export function count(n: number): string {
 /** `16:20:01`, in the browser's time zone, from milliseconds since 1970. */
 export function clock(atMs: number): string {
   return new Date(atMs).toLocaleTimeString('en-GB');
+}
+
+/** `2026-12-27 16:20:01`, in the browser's time zone. */
+export function moment(atMs: number): string {
+  return new Date(atMs).toLocaleString('sv');
 }
 
 function short(n: number): string {

@@ -30,13 +30,14 @@ import type { Https } from './listener.ts';
 import { loginOf } from './login.ts';
 import type { Login, User } from './login.ts';
 import { membersRoutes } from './members.ts';
-import { liveOverview, overviewRoutes } from './overview.ts';
+import { liveLook, overviewRoutes } from './overview.ts';
 import { playRoutes } from './play.ts';
 import { proposalsRoutes } from './proposals.ts';
 import type { AnyRoute, Processes, Routes, Setting } from './route.ts';
 import { storeRoutes } from './store.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
 import { givenSecret, operate } from '../../../shared/ops/credential.ts';
+import { text } from '../../../shared/ops/language.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
 export interface ConsoleOptions {
@@ -104,7 +105,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const onStop: Setting['onStop'] = (undo) => void undos.push(undo);
   const setting: Setting = {
     reach,
-    overview: liveOverview(reach),
+    look: liveLook(reach),
     patienceMs,
     env,
     recording: recording === undefined ? undefined : await readRecording(recording),
@@ -147,7 +148,7 @@ async function sourceOf({
   recording,
 }: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
   if (recording !== undefined)
-    return { source: 'recording', name: recording, reach: () => Promise.reject(noCluster()) };
+    return { source: 'recording', name: text(recording), reach: () => Promise.reject(noCluster()) };
   const tls = readTls(env);
   if (tls === 'half')
     throw new SynodError(
@@ -166,8 +167,10 @@ async function sourceOf({
     const { code, message } = errorOf(thrown, 'none');
     throw new SynodError(code, message.replace(/^SYNOD_ENDPOINTS/, '--endpoints (SYNOD_ENDPOINTS)'));
   });
-  const named = endpoints.portBase === undefined ? env['SYNOD_ENDPOINTS'] : undefined;
-  return { source: 'cluster', name: named ?? endpoints.source, reach };
+  const { portBase, source } = endpoints;
+  const name =
+    portBase === undefined ? text(env['SYNOD_ENDPOINTS'] ?? source) : text(source, `端口基数为 ${portBase} 的本地集群`);
+  return { source: 'cluster', name, reach };
 }
 
 function noCluster(): SynodError {

@@ -6,7 +6,6 @@ import { parseHostPort } from '../../../shared/process/config/values.ts';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
-import { gather } from '../../../shared/ops/gather.ts';
 import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
 import type { MembersApi } from '../api/members.ts';
@@ -14,14 +13,13 @@ import { certificateReader } from './members/certificates.ts';
 import { makeChange, previewChange } from './members/change.ts';
 import { makeMove, previewMove } from './members/move.ts';
 import { memberIn, pictureOf, standingOf } from './members/picture.ts';
-import type { Look } from './members/picture.ts';
+import type { Facts, Survey } from './members/picture.ts';
 import { quorumsOf } from './members/quorums.ts';
-import { LOGS_MAX } from './members/rows.ts';
 import { changes } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
-/** Between two questions for what the overview does not have. */
+/** Between two questions for what a diagnosis does not have. */
 const FACTS_MS = 2 * DEFAULT_TIMING.tickMs;
 
 const ID = z.int().min(1).max(65_535);
@@ -48,10 +46,10 @@ const WISH = z
 const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 
 export function membersRoutes(setting: Setting): Routes<MembersApi> {
-  const facts = memo(looker(setting), FACTS_MS);
-  const look = async (): Promise<Look> => ({ ...(await facts()), overview: await setting.overview() });
+  const facts = memo(factsReader(setting), FACTS_MS);
+  const survey = async (): Promise<Survey> => ({ ...(await facts()), ...(await setting.look()) });
   // Every feed begins with a picture, and anybody who may look can begin hundreds in a second.
-  const picture = memo(async () => pictureOf(await look()), 2 * DEFAULT_TIMING.heartbeatMs);
+  const picture = memo(async () => pictureOf(await survey()), 2 * DEFAULT_TIMING.heartbeatMs);
   return {
     'members.all': {
       kind: 'feed',
@@ -62,13 +60,13 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
       kind: 'feed',
       input: z.strictObject({ name: z.string().max(100), at: z.string().max(300).optional() }),
       run: ({ name, at }, { signal }) =>
-        changes(DEFAULT_TIMING.tickMs, async () => memberIn(await look(), name, at), signal),
+        changes(DEFAULT_TIMING.tickMs, async () => memberIn(await survey(), name, at), signal),
     },
     'members.whatIf': {
       kind: 'query',
       input: z.strictObject({ lost: z.array(ID).max(ACCEPTORS_MAX) }),
       run: async ({ lost }) => {
-        const standing = standingOf(await look());
+        const standing = standingOf(await setting.look());
         if (standing === undefined)
           throw new SynodError('UNAVAILABLE', 'the members that answer do not report the quorums');
         return quorumsOf(standing, lost);
@@ -103,11 +101,10 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
   };
 }
 
-function looker(setting: Setting): () => Promise<Omit<Look, 'overview'>> {
+function factsReader(setting: Setting): () => Promise<Facts> {
   const certificatesAt = certificateReader();
   return async () => {
-    const reach = await setting.reach();
-    const members = await gather(reach, { all: true, logsMax: LOGS_MAX });
+    const [reach, { members }] = await Promise.all([setting.reach(), setting.look()]);
     const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([
@@ -128,6 +125,6 @@ function looker(setting: Setting): () => Promise<Omit<Look, 'overview'>> {
         answering.map(({ address }) => address),
       ),
     ]);
-    return { members, view, certificates: reach.tls === undefined ? undefined : certificates };
+    return { view, certificates: reach.tls === undefined ? undefined : certificates };
   };
 }

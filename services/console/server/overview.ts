@@ -13,22 +13,22 @@ import { memo } from '../../../shared/process/memo.ts';
 const LOOK_MS = DEFAULT_TIMING.tickMs / 2;
 
 /** One look at the cluster for all views and pages. */
-export function liveOverview(reached: Setting['reach']): Setting['overview'] {
+export function liveLook(reached: Setting['reach']): Setting['look'] {
   const [asker, live] = [new Asker(), new Live()];
   return memo(async () => {
     const reach = await reached();
-    return live.overview(await asker.gather(reach), reach.endpoints.notFound, Date.now());
+    return live.look(await asker.gather(reach), reach.endpoints.notFound, Date.now());
   }, LOOK_MS);
 }
 
-export function overviewRoutes({ recording, overview: look }: Setting): Routes<OverviewApi> {
+export function overviewRoutes({ recording, look }: Setting): Routes<OverviewApi> {
   return {
     overview: {
       kind: 'feed',
       input: z.strictObject({ at: z.number().min(0).optional() }),
       run: ({ at }, { signal }) =>
         recording === undefined
-          ? changes(LOOK_MS, async () => forPage(await look()), signal)
+          ? changes(LOOK_MS, async () => forPage((await look()).overview), signal)
           : Readable.from([recordedOverview(recording, at)]),
     },
   };

@@ -3,8 +3,8 @@ import type { ZodType } from 'zod';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Reach } from '../../../shared/ops/reach.ts';
 import type { Recording } from '../../../shared/ops/trace/recording.ts';
-import type { Overview } from '../api/overview.ts';
 import type { Act, Feed, Query, Right, Role } from '../api/protocol.ts';
+import type { Look } from './overview/live.ts';
 
 /** The processes of a local cluster, which only their parent can hurt and bring back. */
 export interface Processes {
@@ -19,8 +19,8 @@ export interface Processes {
 export interface Setting {
   /** The members as they are now. Cheap: the answer is kept for a moment. Rejects where a recording is shown. */
   readonly reach: () => Promise<Reach>;
-  /** What the overview shows of the cluster now, with all its troubles, for views that must agree with it. As cheap as `reach`. */
-  readonly overview: () => Promise<Overview>;
+  /** The one diagnosis of the cluster, from which all views speak. As cheap as `reach`. */
+  readonly look: () => Promise<Look>;
   /** The time limit of a request to a member for an act, a preview or a read of the store. `reach` has a shorter one, for looks. Milliseconds. */
   readonly patienceMs: number;
   /** The console's environment, with its flags as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…, _SECRET, _USER, _PASSWORD. */

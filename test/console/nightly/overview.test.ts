@@ -15,9 +15,22 @@ import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { FaultyCluster } from '../../../services/local/embedded/test-cluster.ts';
 import type { MemberName } from '../../../services/local/embedded/test-types.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
+import { clientHeader } from '../../../shared/client/client.ts';
+import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
+import { ask } from '../../../shared/ops/reach.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { Fault } from '../../../shared/wire/codec/fault.ts';
 import { eventually } from '../../support/cluster.ts';
-import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';
+import {
+  appears,
+  barriersOf,
+  englishIn,
+  HANGS_MS,
+  launchBrowser,
+  openTab,
+  patiently,
+  testConsole,
+} from '../browser.ts';
 import type { Tab } from '../browser.ts';
 
 /** A proposal must outlast several waits for the page. */
@@ -97,6 +110,30 @@ test('a healthy cluster can decide, has leaders, and measures round trips', asyn
     await page.locator(`[data-from="acceptor-3"][data-to="${to}"]`, { hasText: 'round trip' }).waitFor();
 });
 
+test('the backup is shown with its age and its spans, and an old one is a problem', async () => {
+  const card = page.getByRole('region', { name: 'Backup' });
+  await card.getByText('No learner that answers knows of a backup.').waitFor();
+  const [learner] = parseEndpoints(cluster.endpoints, 'the test').of('learner');
+  const at = (time: string): number => new Date(`2027-01-05T${time}`).getTime();
+  const spans = [
+    { fromMs: at('08:00:00'), toMs: at('09:30:05') },
+    { fromMs: at('10:00:00'), toMs: at('11:00:00') },
+  ];
+  const report = (ageMs: number): Promise<unknown> => {
+    const request = { header: clientHeader(), report: { target: 's3://<b>/prod', ageMs, bytes: 2_048, spans } };
+    return ask({}, 'learner', learner!.address, LearnerServiceService.reportBackup, request, HANGS_MS);
+  };
+  await tells('the backup lacks the last', () => report(3 * 3_600_000));
+  await card.getByText('Its newest point is 3 h old.').waitFor();
+  await card.getByText('s3://<b>/prod · 2.0 KiB').waitFor();
+  expect(await card.getByRole('listitem').allInnerTexts()).toEqual([
+    '2027-01-05 10:00:00 – 2027-01-05 11:00:00',
+    '2027-01-05 08:00:00 – 2027-01-05 09:30:05',
+  ]);
+  await report(0);
+  await trouble('the backup lacks').waitFor({ state: 'detached' });
+});
+
 test('one acceptor down is named and linked; with two down the cluster cannot decide, and a proposal waits', async () => {
   await tells('acceptor 2 does not answer', () => cluster.kill('acceptor-2'));
   await verdict('The cluster can decide, but').filter({ hasText: '2 of 3 acceptors can vote' }).waitFor();
@@ -106,6 +143,7 @@ test('one acceptor down is named and linked; with two down the cluster cannot de
   const proposed = Promise.allSettled([synod.propose('orders', 'waits')]);
   await page.locator('.ov-waits li', { hasText: 'orders' }).first().waitFor();
   expect(await barriersOf(page)).toEqual([]);
+  expect(await englishIn(page)).toEqual([]);
   const small = await openTab(browser, page.url(), { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
   await small.page.getByText('acceptor 3 does not answer').waitFor();
   expect(await barriersOf(small.page)).toEqual([]);

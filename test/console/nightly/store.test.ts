@@ -20,7 +20,7 @@ import { encodeJson } from '../../../shared/machine/json.ts';
 import { Barrier } from '../../../services/learner/barrier.ts';
 import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../../support/cluster.ts';
-import { barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';
+import { barriersOf, englishIn, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';
 import type { Tab } from '../browser.ts';
 import { POD } from '../../support/pod.ts';
 
@@ -176,6 +176,45 @@ test('keys come and go as they are written, also one that is no UTF-8, and a Pod
   await page.getByText('0000 6b 38 73 00').waitFor();
 });
 
+test('values are shown as stored and never as markup, and an edit changes only what was typed', async () => {
+  const lines = ['<img src=x onerror=alert(1)>', '👨\u200d👩\u200d👧 می\u200cخواهم', 'a\u202eb', ''];
+  await put('exact/text', lines.join('\r\n'));
+  await put('exact/json', '{"apiVersion":"v1","kind":"X","a":1.10,"b":9007199254740993}');
+  const page = await open('key=exact/text');
+  const value = page.getByRole('group', { name: 'Value', exact: true });
+  expect(await value.textContent()).toBe(lines.join('\r\n').replace('\u202e', 'U+202E'));
+  expect(await value.locator('pre *').allTextContents()).toEqual(['U+202E']);
+  await press(page, 'Edit');
+  await page.getByLabel('New value').press('Control+End');
+  await page.keyboard.type('more\n');
+  await press(page, 'Review and save');
+  await press(page, 'Save');
+  await value.getByText('more').waitFor();
+  expect(await textOf('exact/text')).toBe(`${lines.join('\r\n')}more\r\n`);
+  await rowsOf(page).filter({ hasText: 'json' }).click();
+  await value.getByText('"a": 1.10, "b": 9007199254740993').waitFor();
+});
+
+test('a key that was deleted and put again keeps its history, also one of long ago', async () => {
+  await put('again/key', 'earliest');
+  await synod.store.delete('again/key');
+  for (let round = 0; round < 11; round++)
+    await Promise.all(Array.from({ length: 100 }, () => put('again/other', 'x')));
+  await put('again/key', 'earlier');
+  await synod.store.delete('again/key');
+  await put('again/key', 'now');
+  const page = await open('key=again/key');
+  const history = page.getByRole('list', { name: 'History' }).locator('.hint');
+  await history.first().waitFor();
+  expect(await history.allTextContents()).toEqual(['current', 'deleted', 'version 1']);
+  await page.getByRole('link', { name: 'Search all revisions' }).click();
+  await history.nth(4).click();
+  await press(page, 'Restore this value');
+  await press(page, 'Restore');
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  expect(await textOf('again/key')).toBe('earliest');
+});
+
 test('an edit does not replace what somebody else wrote until the user says so, and the key keeps its lease', async () => {
   const lease = await synod.lease({ ttlMs: 600_000 });
   await put('app/colour', 'red', { lease });
@@ -292,15 +331,22 @@ test('one click deletes once, though a relay breaks the connection in place of t
   relay.close().closeAllConnections();
 });
 
-test('a lease counts down, and is shown with its key', async () => {
+test('a lease counts down with its key, and its link says when it has ended, and offers no other', async () => {
   await raw.call(LeaseService.leaseGrant, { ID: 1n, TTL: 3_600n });
   await put('visitor', 'here', { lease: '1' });
-  const page = await open('tab=leases&from=1', WIDE);
+  const page = await open('tab=leases', WIDE);
   const timer = page.getByRole('listitem').filter({ hasText: 'visitor' }).getByRole('timer');
   await timer.filter({ hasText: /^(60|5\d):/ }).waitFor();
   await cluster.clock.advance(25 * 60_000);
   await timer.filter({ hasText: /^3\d:/ }).waitFor();
   await expectReproduced(page, 'visitor');
+  await raw.call(LeaseService.leaseGrant, { ID: 2n, TTL: 3_600n });
+  await page.getByRole('link', { name: 'visitor' }).click();
+  await page.getByRole('link', { name: '0000000000000001' }).click();
+  await timer.waitFor();
+  await raw.call(LeaseService.leaseRevoke, { ID: 1n });
+  await page.getByText('This lease has ended').waitFor();
+  expect(await page.getByRole('button', { name: 'Revoke' }).count()).toBe(0);
 });
 
 test('an election shows who leads and who waits, and when the lease of the leader is revoked the next one leads', async () => {
@@ -399,5 +445,7 @@ test('a store that wants a login, refuses a user or does not answer is said to',
     await page.close();
   }
   await cluster.kill(...cluster.running.filter((name) => name.startsWith('learner')));
-  await (await open('')).getByText('The store does not answer.').first().waitFor();
+  const page = await open('');
+  await page.getByText('The store does not answer.').first().waitFor();
+  expect(await englishIn(page)).toEqual([]);
 });

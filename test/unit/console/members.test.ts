@@ -1,11 +1,10 @@
 /** Goal: the view "members" judges quorums, losses and lag rightly. Method: cases that were worked out by hand. */
 import { expect, test } from '@jest/globals';
-import type { Trouble } from '../../../services/console/api/overview.ts';
 import { expiryOf } from '../../../services/console/server/members/certificates.ts';
 import { previewOf } from '../../../services/console/server/members/change.ts';
 import { moveOf } from '../../../services/console/server/members/move.ts';
 import { memberIn, pictureOf, standingOf } from '../../../services/console/server/members/picture.ts';
-import type { Look } from '../../../services/console/server/members/picture.ts';
+import type { Survey } from '../../../services/console/server/members/picture.ts';
 import { lossesNow, quorumsOf } from '../../../services/console/server/members/quorums.ts';
 import type { Standing } from '../../../services/console/server/members/quorums.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
@@ -83,10 +82,10 @@ test('a long list is cut and counted, and keeps the one quorum that is available
 });
 
 /** After the members have said the same for some seconds. */
-function lookAt(...members: Member[]): Look {
+function lookAt(...members: Member[]): Survey {
   const live = new Live();
-  for (let ms = 0; ms < 6_000; ms += 1_000) live.overview(members, new Map(), ms);
-  return { members, overview: live.overview(members, new Map(), 6_000), view: undefined, certificates: undefined };
+  for (let ms = 0; ms < 6_000; ms += 1_000) live.look(members, new Map(), ms);
+  return { ...live.look(members, new Map(), 6_000), view: undefined, certificates: undefined };
 }
 
 function learner(id: number, applied: Record<string, number>): Member {
@@ -95,11 +94,11 @@ function learner(id: number, applied: Record<string, number>): Member {
   return { place, id, said: { role: 'learner', status: LearnerServiceStatusResponse.decode(NOTHING), logs } };
 }
 
-test('a learner lags by its worst log, also by one that it has never heard of', () => {
+test('a learner lags as in the overview, also in a log that it has never heard of', () => {
   const all = [learner(1, { a: 50, b: 2_000 }), learner(2, { a: 10, b: 1_999 }), learner(3, { a: 50 })];
   expect(pictureOf(lookAt(...all)).members.map(({ lag }) => [lag?.slots, lag?.log])).toEqual([
     [0, ''],
-    [40, 'a'],
+    [41, 'a'],
     [2_000, 'b'],
   ]);
 });
@@ -123,7 +122,7 @@ test('a full journal shows in its row and in the quorums, and members that diffe
   const { members, remarks, verdict } = pictureOf(look);
   expect(members.map(({ journal }) => journal?.health)).toEqual(['warn', 'bad', undefined]);
   expect(remarks.map(({ text }) => text.en)).toEqual([expect.stringMatching(/^Acceptor 1 has a nearly full journal/)]);
-  expect(verdict).toEqual({ health: 'bad', text: look.overview.verdict.title });
+  expect(verdict).toMatchObject({ health: 'bad', title: look.overview.verdict.title });
   expect(standingOf(look)).toMatchObject({ out: [3], full: [2] });
   expect(standingOf(lookAt(acceptor(1, true), acceptor(2, true), acceptor(3, true, 'sizes:3,1')))).toBeUndefined();
 });
@@ -178,12 +177,19 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
   expect(standingOf(lookAt(...acceptors, proposer(1)))?.out).toEqual([1, 2, 3]);
 });
 
-test('the headline is not green while a link is cut that the quorums do not count', () => {
-  const look = lookAt(...[1, 2, 3].map((id) => acceptor(id, true)));
-  const cut = { kind: 'partition', health: 'bad', key: 'cut' } as Trouble;
-  const verdict = { ...look.overview.verdict, health: 'warn' } as const;
-  const overview = { ...look.overview, verdict, troubles: { shown: [cut], total: 1 } };
-  expect([look, { ...look, overview }].map((each) => pictureOf(each).verdict.health)).toEqual(['good', 'warn']);
+test('the headline is that of the overview, also where the quorums are whole', () => {
+  const { verdict, quorums } = pictureOf(lookAt(...[1, 2, 3].map((id) => acceptor(id, true, 'majority', 300_000))));
+  expect([verdict.title.en, quorums?.verdict.health]).toEqual(['The cluster can decide, but has 3 problems', 'good']);
+});
+
+test('the history of the configuration is told in both languages', () => {
+  const first = firstOf([1, 2, 3]);
+  const present = nextOf(first, [1, 2, 4]);
+  const view = { history: [first, present], present, standings: [], proposed: undefined };
+  expect(pictureOf({ ...lookAt(), view }).history[0]?.change).toEqual({
+    en: 'add 4, remove 3',
+    zh: '添加接受者 4，移除接受者 3',
+  });
 });
 
 test('the preview of a change counts those out that answer, and that no proposer reaches', () => {
@@ -228,7 +234,7 @@ test('a spare under the id of a member has a page of its own', () => {
 
 test('a log that two proposers claim is counted once', () => {
   const logs = Array.from({ length: 9 }, (_, at) => `log-${at}`);
-  expect(pictureOf(lookAt(proposer(1, ...logs), proposer(2, 'log-0'))).leadersMore).toBe(1);
+  expect(pictureOf(lookAt(proposer(1, ...logs), proposer(2, 'log-0'))).leaders.total).toBe(9);
 });
 
 test('the preview of a move says that a log has no leader only if all proposers answer', () => {

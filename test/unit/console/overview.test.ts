@@ -94,7 +94,7 @@ function cluster(world: World): Member[] {
 /** The last of several looks, one a second. */
 function after(...worlds: World[]): Overview {
   const live = new Live();
-  return worlds.map((world, at) => live.overview(cluster(world), new Map(), START_MS + at * 1_000)).at(-1)!;
+  return worlds.map((world, at) => live.look(cluster(world), new Map(), START_MS + at * 1_000).overview).at(-1)!;
 }
 
 const titles = ({ troubles }: Overview): string[] => troubles.shown.map(({ title }) => title.en);
@@ -206,6 +206,21 @@ test('it does not suffice that one proposer reaches the acceptors, and another t
   expect(codesOf(cluster({ silent: /l.>p2|a.>p2/ }))[0]).toBe('ok');
 });
 
+test('what a member says itself is kept apart from the sentences, which are whole in Chinese', () => {
+  const silent = { speaks: false, silentBecause: 'a cause' };
+  const [trouble] = after({ says: { a2: silent } }).troubles.shown;
+  expect(trouble).toMatchObject({ quote: 'a cause.', title: { zh: '接受者 2 未就绪' }, detail: { zh: '' } });
+});
+
+test('the backup is the newest that a learner knows of, with its latest spans first, and is amber when old', () => {
+  const spans = [1, 2, 3, 4, 5, 6].map((at) => ({ fromMs: 10 * at, toMs: 10 * at + 5 }));
+  const aged = (ageMs: number): object => ({ backup: { target: 's3://b/prod', bytes: 7, ageMs, spans } });
+  const { backup } = after({ says: { l1: aged(900_000), l2: aged(2_000) } });
+  expect(backup).toMatchObject({ health: 'good', target: 's3://b/prod', ageMs: 2_000, spans: { total: 6 } });
+  expect(backup?.spans.shown.map(({ fromMs }) => fromMs)).toEqual([60, 50, 40, 30, 20]);
+  expect([after({ says: { l1: aged(900_000) } }).backup?.health, after({}).backup]).toEqual(['warn', undefined]);
+});
+
 test('a proposer that reaches fewer acceptors than another is named', () => {
   expect(after({ silent: /p1>a3/ }).quorum.words.en).toMatch(/^3 of 3 .* Proposer 1 reaches 2 of them\.$/);
 });
@@ -229,12 +244,12 @@ test("a member's row has the name that outlasts its pod, which a change of accep
     lasting: 'acceptor-4.synod:7101',
     listening: true,
   } as const;
-  const row = rowOf({ place, id: 4, said: 'down' }, { members: [], overview: after({}) });
+  const row = rowOf({ place, id: 4, said: 'down' }, new Live().look([], new Map(), START_MS));
   expect(row.lasting).toBe('acceptor-4.synod:7101');
 });
 
 test('the verdict is not green if it holds only on a condition', () => {
-  const said = (members: Member[]) => new Live().overview(members, new Map(), START_MS).verdict;
+  const said = (members: Member[]) => new Live().look(members, new Map(), START_MS).overview.verdict;
   expect(said(cluster({})).health).toBe('good');
   const { health, why } = said(cluster({}).filter(({ place }) => place.role !== 'proposer'));
   expect([health, why.en]).toEqual(['warn', expect.stringContaining('No proposer was asked')]);
@@ -317,7 +332,7 @@ test('a new leader is shown with the one before; one without a quorum, or withou
       ];
       return { ...member, said: { ...member.said, logs } as unknown as Said };
     });
-    return live.overview(members, new Map(), START_MS).logs.shown[0];
+    return live.look(members, new Map(), START_MS).overview.logs.shown[0];
   };
   expect(lineWith(1)).toMatchObject({ health: 'good', leader: 1, note: { en: '' } });
   expect(lineWith(2)).toMatchObject({ health: 'good', leader: 2, note: { en: 'took over from proposer 1' } });
@@ -383,7 +398,7 @@ test('something silent at the port of a further acceptor does not count in the q
     roles: ['acceptor'],
     source: '',
   });
-  expect(new Live().overview(members, new Map(), START_MS).quorum).toMatchObject({ acceptors: 3, needed: 2 });
+  expect(new Live().look(members, new Map(), START_MS).overview.quorum).toMatchObject({ acceptors: 3, needed: 2 });
 });
 
 test('a stray open port makes no members of the ports below it', async () => {

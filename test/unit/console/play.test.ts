@@ -64,6 +64,12 @@ describe('the first task', () => {
     expect([outcomeOf(STUCK, seats([2, 3])).health, outcomeOf(STUCK, seats([3])).health]).toEqual(['bad', 'warn']);
   });
 
+  test('stays at its first step after a new start, while the members have not noticed the healing', () => {
+    expect(stepAfter('spare', STUCK, seats([2, 3], 3, []))).toBe('spare');
+    expect(stepAfter('spare', chosen(1, 2), seats([3], 3, []))).toBe('spare');
+    expect(stepAfter('spare', STUCK, seats([2, 3]))).toBe('heal');
+  });
+
   test('is done when a value is chosen again, not when the faults are healed', () => {
     expect(stepAfter('heal', STUCK, seats([]))).toBe('heal');
     expect(stepAfter('heal', chosen(1, 3), seats([2]))).toBe('done');

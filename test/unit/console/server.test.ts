@@ -141,7 +141,7 @@ describe('rights', () => {
   function table(setting: Setting): Record<string, AnyRoute> {
     const own = RIGHTS.map((right): [string, AnyRoute] => [`test.${right}`, { kind: 'act', right, input, run: done }]);
     return {
-      ...allRoutes(setting, { version: '', source: 'cluster', name: '', rights: [] }),
+      ...allRoutes(setting, { version: '', source: 'cluster', name: { en: '', zh: '' }, rights: [] }),
       ...Object.fromEntries(own),
     };
   }
@@ -167,7 +167,7 @@ describe('rights', () => {
   test('a recording has none, and refuses all that needs a cluster', async () => {
     let [all, kept, reach] = [[''], [''], done];
     const routes = (setting: Setting): Record<string, AnyRoute> => {
-      const session = { version: '', source: 'recording', name: '', rights: [] } as const;
+      const session = { version: '', source: 'recording', name: { en: '', zh: '' }, rights: [] } as const;
       [all, kept, reach] = [Object.keys(table(setting)), Object.keys(recordingRoutes(setting, session)), setting.reach];
       return {};
     };

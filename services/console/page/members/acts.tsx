@@ -10,17 +10,24 @@ import { useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Confirm } from '../parts/act.tsx';
 import { Failed } from '../parts/card.tsx';
+import { Says } from '../parts/state.tsx';
 import { failureOf, request } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
-import { Says, Table, verbName } from './parts.tsx';
+import { ChangeNotice } from './configuration.tsx';
+import { Table, verbName } from './parts.tsx';
 
 const CLOSED = { act: undefined, id: undefined, quorum: undefined, log: undefined, to: undefined };
 
 export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
   const { act } = useAddress().params;
+  /** The number of the configuration that this page has had agreed. */
+  const [made, setMade] = useState<number>();
   if (act === 'move') return <MoveDialog cluster={cluster} />;
   const verb = VERBS.find((each) => each === act);
-  return verb === undefined ? null : <ChangeDialog key={verb} verb={verb} cluster={cluster} />;
+  if (verb !== undefined) return <ChangeDialog key={verb} verb={verb} cluster={cluster} onMade={setMade} />;
+  return made === undefined ? null : (
+    <ChangeNotice number={made} cluster={cluster} onClose={() => setMade(undefined)} />
+  );
 }
 
 /** The preview of exactly this wish, once it was asked for. It is never renewed unasked: one confirms what one has read. */
@@ -48,7 +55,13 @@ interface Previewing<Value> extends Loaded<Value> {
   readonly ask: () => void;
 }
 
-function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster: Members }): VNode {
+interface ChangeProps {
+  readonly verb: Verb;
+  readonly cluster: Members;
+  readonly onMade: (number: number) => void;
+}
+
+function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
   const { params, set } = useAddress();
   const { id, quorum } = params;
   const [typed, setTyped] = useState('');
@@ -66,19 +79,26 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
     <Confirm
       title={title}
       label={verbName(verb)}
-      run={value && (() => request('members.change', { wish: given, previewed: value.previewed }))}
+      run={
+        value &&
+        (async () => onMade((await request('members.change', { wish: given, previewed: value.previewed })).number))
+      }
+      waiting={t(
+        'The acceptors make their new journals and agree. That can take a minute.',
+        '接受者正在建立新的磁盘日志并达成一致，可能需要一分钟。',
+      )}
       onClose={() => set(CLOSED)}
     >
       <p class="muted">{hint}</p>
       <Previewed preview={preview} more={value !== undefined && <Sides preview={value} />}>
         <div class="members-form">
-          {verb === 'add' && <Field name="id" label="Id" />}
+          {verb === 'add' && <Field name="id" label={t('Id', '编号')} />}
           {hasAddress && (
             <label>
               {t('Address, if it is a new one', '地址（如果是新的）')}
               <input
                 value={typed}
-                placeholder="host:7101"
+                placeholder={t('host:7101', '主机:7101')}
                 spellcheck={false}
                 onInput={({ currentTarget }) => setTyped(currentTarget.value)}
               />
@@ -178,8 +198,8 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
   const rows: readonly (readonly [string, (side: Side) => ComponentChildren])[] = [
     [t('Acceptors', '接受者'), ({ acceptors }) => acceptors.join(', ')],
     [t('Quorums', '法定人数'), ({ quorum }) => <code>{quorum}</code>],
-    [t('Survives', '能容忍失去'), ({ survives }) => <Says verdict={survives} />],
-    [t('With those that can vote', '只算能投票的'), ({ survivesNow }) => <Says verdict={survivesNow} />],
+    [t('Survives', '能容忍失去'), ({ survives }) => <Says told={survives} />],
+    [t('With those that can vote', '只算能投票的'), ({ survivesNow }) => <Says told={survivesNow} />],
   ];
   const heads = [
     t('Configuration', '配置'),
@@ -200,7 +220,7 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
       <p>
         {t(
           'Every log elects its leader anew, and each acceptor needs space for a second journal. Only a further change undoes this one. Until it is done, keep the acceptors running and delete no disk.',
-          '每个日志都会重新选举领导者，每个接受者都需要第二份 journal 的空间。只有再次变更才能撤销。完成之前，请保持接受者运行，不要删除任何磁盘。',
+          '每个日志都会重新选举领导者，每个接受者都需要第二份磁盘日志的空间。只有再次变更才能撤销。完成之前，请保持接受者运行，不要删除任何磁盘。',
         )}
       </p>
     </>
@@ -318,7 +338,7 @@ function Previewed({ preview, more, children }: PreviewedProps): VNode {
                 ))}
               </ul>
               {value.risks.map((risk) => (
-                <Says key={risk.text.en} verdict={risk} />
+                <Says key={risk.text.en} told={risk} />
               ))}
               {more}
               <pre>{value.command}</pre>

@@ -2,12 +2,13 @@
 import type { VNode } from 'preact';
 import type { ChangeProgress, Members, PastConfiguration } from '../../api/members.ts';
 import { linkTo, useAddress } from '../address.ts';
-import { t } from '../language.ts';
+import { said, t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
-import { Shape } from '../parts/state.tsx';
+import { Quote } from '../parts/quote.tsx';
+import { Says, Shape, State } from '../parts/state.tsx';
 import { andMore } from '../units.ts';
-import { Bar, English, MemberLink, NONE, Says, Table, dateText } from './parts.tsx';
+import { Bar, MemberLink, NONE, Table, dateText, firstLogs } from './parts.tsx';
 
 export function ConfigurationCard({ cluster: { history, progress } }: { readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
@@ -55,13 +56,44 @@ function Past({ past: { number, acceptors, quorum, change, by, atMs } }: { reado
     <li value={number}>
       {t('acceptors', '接受者')} <b>{acceptors.join(', ')}</b> · <code>{quorum}</code>
       <p class="hint">
-        {number === 1 ? (
-          t('the first, from the settings', '第一个配置，来自设置')
-        ) : (
-          <English>{`${change} · ${by || NONE} · ${dateText(atMs)}`}</English>
+        {said(change)}
+        {number > 1 && (
+          <>
+            {' '}
+            · <bdi>{by || NONE}</bdi> · {dateText(atMs)}
+          </>
         )}
       </p>
     </li>
+  );
+}
+
+interface NoticeProps {
+  readonly number: number;
+  readonly cluster: Members;
+  readonly onClose: () => void;
+}
+
+/** How a change goes on, for whoever made it. It stays in the window, wherever the button for the change was. */
+export function ChangeNotice({ number, cluster: { history, progress }, onClose }: NoticeProps): VNode {
+  const isReported = progress !== undefined && (history[0]?.number ?? 0) >= number;
+  const close = (
+    <button type="button" onClick={onClose}>
+      {t('Close', '关闭')}
+    </button>
+  );
+  return (
+    <Card class="floating" title={t(`The change to configuration ${number}`, `变更到配置 ${number}`)} tools={close}>
+      <div class="stack" role="status">
+        {isReported ? (
+          <Progress progress={progress} />
+        ) : (
+          <State health="warn">
+            {t('It is agreed. Asking the acceptors how far they are …', '已达成一致。正在询问各接受者的进度……')}
+          </State>
+        )}
+      </div>
+    </Card>
   );
 }
 
@@ -84,14 +116,14 @@ function Progress({ progress: { stage, verdict, members } }: { readonly progress
           </li>
         ))}
       </ol>
-      <Says verdict={verdict} />
+      <Says told={verdict} />
       {members.map(({ id, verdict: doing, copied, logs, trouble }) => (
         <p key={id} class="row">
           <MemberLink role="acceptor" id={id} />
           {logs > 0 && <Bar part={copied} of={logs} />}
-          <Says verdict={doing} />
+          <Says told={doing} />
           <span class="hint">
-            <English>{trouble}</English>
+            <Quote>{trouble}</Quote>
           </span>
         </p>
       ))}
@@ -99,7 +131,8 @@ function Progress({ progress: { stage, verdict, members } }: { readonly progress
   );
 }
 
-export function LeadersCard({ cluster: { leaders, leadersMore: more } }: { readonly cluster: Members }): VNode {
+export function LeadersCard({ cluster: { leaders, logsMax } }: { readonly cluster: Members }): VNode {
+  const more = leaders.total - leaders.shown.length;
   const { set } = useAddress();
   const title = t('Leaders', '领导者');
   const tools = (
@@ -108,8 +141,8 @@ export function LeadersCard({ cluster: { leaders, leadersMore: more } }: { reado
     </ActButton>
   );
   return (
-    <Card title={title} tools={tools}>
-      {leaders.length === 0 ? (
+    <Card title={title} tools={tools} {...(logsMax !== undefined && { hint: firstLogs(logsMax) })}>
+      {leaders.total === 0 && logsMax === undefined ? (
         <p class="empty">
           {t(
             'No log has a leader. A log gets one with its next proposal.',
@@ -118,10 +151,12 @@ export function LeadersCard({ cluster: { leaders, leadersMore: more } }: { reado
         </p>
       ) : (
         <Table label={title} heads={[t('Log', '日志'), t('Leader', '领导者'), t('Actions', '操作')]}>
-          {leaders.map(({ log, leader, canMove }) => (
+          {leaders.shown.map(({ log, leader, canMove }) => (
             <tr key={log} class="members-leader">
               <th scope="row">
-                <a href={linkTo('proposals', { log })}>{log}</a>
+                <a href={linkTo('proposals', { log })}>
+                  <bdi>{log}</bdi>
+                </a>
               </th>
               <td>
                 <MemberLink role="proposer" id={leader} />

@@ -5,10 +5,11 @@ import type { MemberDetail } from '../../api/members.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
-import { State, roleName } from '../parts/state.tsx';
+import { Quote } from '../parts/quote.tsx';
+import { Says, State, roleName } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { count, duration, size } from '../units.ts';
-import { Bar, English, Journal, MemberLink, Says, Table, dateText, lagText, notesOf } from './parts.tsx';
+import { Bar, Journal, MemberLink, Table, dateText, lagText, notesOf } from './parts.tsx';
 
 export function Detail({ name, at }: { readonly name: string; readonly at: string | undefined }): VNode {
   const loaded = useFeed('members.one', { name, at });
@@ -38,10 +39,12 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
     <>
       <div class={`members-verdict ${state.health}`}>
         <p role="status">
-          <Says verdict={state} />
+          <Says told={state} />
         </p>
-        {problems.map(({ key, title }) => (
-          <p key={key}>{said(title)}</p>
+        {problems.map(({ key, title, detail }) => (
+          <p key={key}>
+            <b>{said(title)}</b> {said(detail)}
+          </p>
         ))}
         {notesOf(member).map((note, at) => (
           <p key={at}>{note}</p>
@@ -69,7 +72,7 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
 
 function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[] {
   const { address, version, uptimeMs, disk, logs, journal, syncMs, storeBytes, lag, leads, certificate } = member;
-  const english = (words = ''): ComponentChildren => words && <English>{words}</English>;
+  const english = (words = ''): ComponentChildren => words && <Quote>{words}</Quote>;
   const facts: (readonly [string, ComponentChildren])[] = [
     [t('Address', '地址'), <code>{address}</code>],
     [t('Version', '版本'), version],
@@ -77,19 +80,19 @@ function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[]
     [t('Logs', '日志'), logs === undefined ? undefined : count(logs)],
     [t('Logs led', '领导的日志'), leads === undefined ? undefined : count(leads)],
     [t('Disk', '磁盘'), disk && <code>{disk}</code>],
-    [t('Journal', 'journal'), journal && <Journal row={member} />],
-    [t('Sync time', 'fsync 耗时'), syncMs === undefined ? undefined : duration(syncMs)],
+    [t('Journal', '磁盘日志'), journal && <Journal row={member} />],
+    [t('Sync time', '落盘耗时'), syncMs === undefined ? undefined : duration(syncMs)],
     [t('Oldest segment kept by', '最旧的段被保留的原因'), english(journal?.keptBecause)],
     [t('On disk', '磁盘占用'), storeBytes === undefined ? undefined : size(storeBytes)],
     [t('Lag', '落后'), lag && lagText(member)],
     [t('Waiting for', '正在等待'), english(lag?.waitsFor)],
     [t('Certificate of', '证书属于'), certificate && <code>{certificate.of}</code>],
-    [t('Signed by', '签发者'), certificate?.issuer],
+    [t('Signed by', '签发者'), certificate && <code>{certificate.issuer}</code>],
     [
       t('Valid until', '有效期至'),
       certificate && (
         <span class="row">
-          {dateText(certificate.untilMs)} <Says verdict={certificate.verdict} />
+          {dateText(certificate.untilMs)} <Says told={certificate.verdict} />
         </span>
       ),
     ],
@@ -132,7 +135,9 @@ function Queues({ queues }: Pick<MemberDetail, 'queues'>): VNode {
       <Table label={title} heads={[t('Queue', '队列'), t('Length and limit', '长度与上限'), t('Refused', '已拒绝')]}>
         {queues.map(({ name, length, limit, refused }, at) => (
           <tr key={at}>
-            <th scope="row">{name}</th>
+            <th scope="row">
+              <code>{name}</code>
+            </th>
             <td>
               <span class="members-filled">
                 <Bar part={length} of={limit} />

@@ -2,32 +2,24 @@
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberRow, Verb } from '../../api/members.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { Health, Told } from '../../api/protocol.ts';
+import type { Health } from '../../api/protocol.ts';
 import { linkTo } from '../address.ts';
-import { said, t } from '../language.ts';
+import { t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
-import { MemberName, State } from '../parts/state.tsx';
-import { count, size } from '../units.ts';
+import { Quote } from '../parts/quote.tsx';
+import { MemberName } from '../parts/state.tsx';
+import { count, moment, size } from '../units.ts';
 
 export const NONE = '–';
-
-export function Says({ verdict }: { readonly verdict: Told }): VNode {
-  return <State health={verdict.health}>{said(verdict.text)}</State>;
-}
-
-/** What a member said itself. */
-export function English({ children }: { readonly children: string }): VNode {
-  return <span lang="en">{children}</span>;
-}
 
 /** Its notes, and then its injected faults. */
 export function notesOf({ notes, faults }: Pick<MemberRow, 'notes' | 'faults'>): VNode[] {
   return [
-    ...notes.map((note) => <English key={note}>{note}</English>),
+    ...notes.map((note) => <Quote key={note}>{note}</Quote>),
     ...faults.map((fault) => (
       <span key={fault}>
         {t('injected fault: ', '注入的故障：')}
-        <English>{fault}</English>
+        <Quote>{fault}</Quote>
       </span>
     )),
   ];
@@ -78,14 +70,21 @@ export function lagText({ lag }: MemberRow): string {
   if (lag === undefined) return NONE;
   if (lag.slots === 0) return t('none', '无');
   return t(
-    `${count(lag.slots)} ${lag.slots === 1 ? 'slot' : 'slots'} in ${lag.log}`,
-    `${lag.log} 中 ${count(lag.slots)} 个槽位`,
+    `${count(lag.slots)} ${lag.slots === 1 ? 'slot' : 'slots'}, most in ${lag.log}`,
+    `${count(lag.slots)} 个槽位，大多在 ${lag.log} 中`,
   );
 }
 
 /** `2026-12-27 16:20`, in the browser's time zone. */
 export function dateText(atMs: number): string {
-  return new Date(atMs).toLocaleString('sv').slice(0, 16);
+  return moment(atMs).slice(0, 16);
+}
+
+export function firstLogs(logsMax: number): string {
+  return t(
+    `The console looks only at the first ${logsMax} logs by name.`,
+    `控制台只查看按名称排序的前 ${logsMax} 个日志。`,
+  );
 }
 
 export function verbName(verb: Verb): string {

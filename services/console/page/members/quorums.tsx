@@ -1,14 +1,13 @@
 /** The quorums with their what-if, and the losses that are survived just now. */
 import type { VNode } from 'preact';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
-import type { Health } from '../../api/protocol.ts';
+import type { Health, Told } from '../../api/protocol.ts';
 import { useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Card, Failed } from '../parts/card.tsx';
-import { Shape, State } from '../parts/state.tsx';
+import { Says, Shape, State } from '../parts/state.tsx';
 import { useKept, useQuery } from '../requests.ts';
 import { andMore } from '../units.ts';
-import { Says } from './parts.tsx';
 
 export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
   const { params, set } = useAddress();
@@ -107,7 +106,7 @@ function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly
       <div>
         <h3>{title}</h3>
         <span class="muted">{`${said(rule)} · ${term ?? ''}`}</span>
-        <Says verdict={verdict} />
+        <Says told={verdict} />
       </div>
       <ul class="members-sets">
         {quorums.map(({ ids, lacks }) => (
@@ -130,7 +129,7 @@ function More({ count }: { readonly count: number }): VNode | null {
   return count === 0 ? null : <li class="members-more">{andMore(count)}</li>;
 }
 
-export function LossesCard({ losses }: { readonly losses: readonly Losses[] }): VNode {
+export function LossesCard({ losses, verdict }: { readonly losses: readonly Losses[]; readonly verdict: Told }): VNode {
   const outcomes: Partial<Record<Health, string>> = {
     good: t('survived', '能容忍'),
     warn: t('only current leaders go on', '只有现任领导者能继续'),
@@ -141,6 +140,7 @@ export function LossesCard({ losses }: { readonly losses: readonly Losses[] }): 
       title={t('Losses survived just now', '此刻能容忍的失效')}
       hint={t('Besides the acceptors that are out already.', '不算已经失效的接受者。')}
     >
+      {losses.length > 0 && <Says told={verdict} />}
       {losses.length === 0 && (
         <p class="empty">
           {t(
@@ -149,11 +149,11 @@ export function LossesCard({ losses }: { readonly losses: readonly Losses[] }): 
           )}
         </p>
       )}
-      {losses.map(({ count, verdict, ways, more }) => (
+      {losses.map(({ count, verdict: survived, ways, more }) => (
         <div key={count} class="members-line">
           <div>
             <h3>{t(`Losing ${count} more`, `再失去 ${count} 个`)}</h3>
-            <Says verdict={verdict} />
+            <Says told={survived} />
           </div>
           <ul class="members-sets">
             {ways.map(({ ids, health }) => (

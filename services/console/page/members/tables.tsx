@@ -6,8 +6,9 @@ import { useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
+import { Says } from '../parts/state.tsx';
 import { count, duration, size } from '../units.ts';
-import { Journal, MemberLink, NONE, Says, Table, lagText, notesOf, verbName } from './parts.tsx';
+import { Journal, MemberLink, NONE, Table, firstLogs, lagText, notesOf, verbName } from './parts.tsx';
 
 type Column = readonly [head: string, cell: (row: MemberRow) => ComponentChildren];
 
@@ -29,24 +30,24 @@ export function Tables({ cluster }: { readonly cluster: Members }): VNode {
         tools={add}
         hint={t(
           'They promise and vote, and keep both in a journal until learners hold the values. Its size includes preallocated space.',
-          '它们作出承诺并投票，并把两者保存在 journal 中，直到学习者保存了这些值。其大小包含预分配的空间。',
+          '它们作出承诺并投票，并把两者保存在磁盘日志中，直到学习者保存了这些值。其大小包含预分配的空间。',
         )}
       >
         <Rows
           label={t('Acceptors', '接受者')}
           rows={of('acceptor')}
           hasTls={hasTls}
-          first={[t('Journal', 'journal'), (row) => <Journal row={row} />]}
+          first={[t('Journal', '磁盘日志'), (row) => <Journal row={row} />]}
           last={[t('Actions', '操作'), (row) => <AcceptorActs row={row} />]}
         />
       </Card>
       <Card
         class="members-table"
         title={t('Learners', '学习者')}
-        hint={t(
-          `They apply what is chosen, and serve reads. Lag is measured in the first ${logsMax} logs by name.`,
-          `它们应用已选定的值，并提供读取。落后程度按名称排序的前 ${logsMax} 个日志计算。`,
-        )}
+        hint={
+          t('They apply what is chosen, and serve reads. ', '它们应用已选定的值，并提供读取。') +
+          (logsMax === undefined ? '' : firstLogs(logsMax))
+        }
       >
         <Rows
           label={t('Learners', '学习者')}
@@ -94,10 +95,10 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
     );
   const tls: Column = [
     t('Certificate', '证书'),
-    ({ certificate }) => (certificate === undefined ? NONE : <Says verdict={certificate.verdict} />),
+    ({ certificate }) => (certificate === undefined ? NONE : <Says told={certificate.verdict} />),
   ];
   const columns: readonly Column[] = [
-    [t('State', '状态'), ({ state }) => <Says verdict={state} />],
+    [t('State', '状态'), ({ state }) => <Says told={state} />],
     first,
     [t('Address', '地址'), ({ address }) => <code title={address}>{address}</code>],
     [
@@ -106,7 +107,10 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
         queue === undefined ? (
           NONE
         ) : (
-          <span title={queue.name}>{`${count(queue.length)}/${count(queue.limit)} ${queue.name}`}</span>
+          <span title={queue.name}>
+            {`${count(queue.length)}/${count(queue.limit)} `}
+            <code>{queue.name}</code>
+          </span>
         ),
     ],
     [
@@ -128,7 +132,9 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
                 <MemberLink role={row.role} id={row.id} at={row.standby === undefined ? undefined : row.address} />
               </th>
               {columns.map(([head, cell]) => (
-                <td key={head}>{cell(row)}</td>
+                <td key={head} data-head={head}>
+                  {cell(row)}
+                </td>
               ))}
             </tr>
             {notes.length > 0 && (

@@ -5,13 +5,12 @@ import { keyOf } from '../../api/overview.ts';
 import { linkTo, useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await } from '../parts/card.tsx';
-import { State } from '../parts/state.tsx';
+import { Says, State } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { andMore } from '../units.ts';
 import { Acts } from './acts.tsx';
 import { ConfigurationCard, LeadersCard } from './configuration.tsx';
 import { Detail } from './detail.tsx';
-import { Says } from './parts.tsx';
 import { LossesCard, QuorumsCard } from './quorums.tsx';
 import { Tables } from './tables.tsx';
 
@@ -37,7 +36,7 @@ function Cluster({ cluster }: { readonly cluster: Members }): VNode {
     <>
       <div class={`members-verdict ${verdict.health}`}>
         <p role="status">
-          <Says verdict={verdict} />
+          <State health={verdict.health}>{said(verdict.title)}</State>
         </p>
         <p class="members-problems">
           {problems.total === 0 && verdict.health !== 'unknown' && t('No problems found.', '没有发现问题。')}
@@ -51,13 +50,13 @@ function Cluster({ cluster }: { readonly cluster: Members }): VNode {
           {more > 0 && <span>{andMore(more)}</span>}
         </p>
         {remarks.map((remark, at) => (
-          <Says key={at} verdict={remark} />
+          <Says key={at} told={remark} />
         ))}
       </div>
       <div class="members-top">
         {quorums !== undefined && <QuorumsCard now={quorums} />}
         <div class="stack">
-          {quorums !== undefined && <LossesCard losses={cluster.losses} />}
+          {quorums !== undefined && <LossesCard losses={cluster.losses} verdict={quorums.verdict} />}
           <ConfigurationCard cluster={cluster} />
         </div>
       </div>

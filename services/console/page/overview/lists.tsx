@@ -4,6 +4,7 @@ import type { Overview, Some } from '../../api/overview.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
+import { Quote } from '../parts/quote.tsx';
 import { MemberName, State } from '../parts/state.tsx';
 import { andMore, count } from '../units.ts';
 import { Lasting } from './verdict.tsx';
@@ -94,7 +95,7 @@ export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<O
             <Lasting since={wait} atMs={atMs} />
             <p>
               {t('Waiting for: ', '等待：')}
-              {said(wait.forWhat)}
+              {said(wait.forWhat)} <Quote>{wait.quote}</Quote>
             </p>
           </li>
         ))}

@@ -4,6 +4,7 @@ import { keyOf } from '../../api/overview.ts';
 import type { Overview, Since, Trouble, Verdict } from '../../api/overview.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
+import { Quote } from '../parts/quote.tsx';
 import { Shape, State } from '../parts/state.tsx';
 import { useSession } from '../session.ts';
 import { andMore, clock, duration } from '../units.ts';
@@ -50,7 +51,7 @@ export function Troubles({ overview }: { readonly overview: Pick<Overview, 'trou
           <State health={trouble.health}>{said(trouble.title)}</State>
           <Lasting since={trouble} atMs={overview.atMs} />
           <p>
-            {said(trouble.detail)} <Onward trouble={trouble} />
+            <Quote>{trouble.quote}</Quote> {said(trouble.detail)} <Onward trouble={trouble} />
           </p>
         </li>
       ))}

@@ -7,6 +7,7 @@ import { t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
 import { useFeed, useKept } from '../requests.ts';
 import { useSession } from '../session.ts';
+import { Backup } from './backup.tsx';
 import { Logs, Waits } from './lists.tsx';
 import { Matrix, MatrixLegend } from './matrix.tsx';
 import { MembersPicture } from './picture.tsx';
@@ -66,6 +67,11 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
             </Card>
           )}
         </div>
+        {span === undefined && (
+          <Card title={t('Backup', '备份')} class="ov-backup-card">
+            <Backup overview={overview} />
+          </Card>
+        )}
       </div>
     </>
   );

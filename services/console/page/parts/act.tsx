@@ -14,12 +14,14 @@ interface ConfirmProps {
   /** Undefined while it cannot be done, as before its preview is there. */
   readonly run: (() => Promise<unknown>) | undefined;
   readonly onClose: () => void;
+  /** What it waits for, if that can take long. */
+  readonly waiting?: string;
   /** What it means. */
   readonly children: ComponentChildren;
 }
 
 /** Asks once before an act. It closes when the act is done, and stays with the cause when it fails. If it was closed before, the frame shows the cause. */
-export function Confirm({ title, label, run, onClose, children }: ConfirmProps): VNode {
+export function Confirm({ title, label, run, onClose, waiting, children }: ConfirmProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
   const [isBusy, setIsBusy] = useState(false);
@@ -48,6 +50,7 @@ export function Confirm({ title, label, run, onClose, children }: ConfirmProps):
         {failure !== undefined && <Failed failure={failure} isAct />}
       </div>
       <footer class="row">
+        {isBusy && waiting !== undefined && <p role="status">{waiting}</p>}
         <button type="button" onClick={close}>
           {isBusy ? t('Close; it continues', '关闭（操作继续）') : t('Cancel', '取消')}
         </button>
@@ -78,7 +81,7 @@ export function ActButton({ right, onClick, class: name, label, children }: ActB
   );
   // A title alone reaches neither a keyboard nor a finger.
   const refuse = (): void =>
-    notify(t('Not allowed', '不允许'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none' });
+    notify(t('Not allowed', '不允许'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none', isOwn: true });
   return (
     <button
       type="button"

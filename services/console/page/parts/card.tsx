@@ -1,9 +1,10 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
-import { t } from '../language.ts';
+import { isChinese, t } from '../language.ts';
 import { isFinal } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
+import { Quote } from './quote.tsx';
 import { State } from './state.tsx';
 
 interface CardProps {
@@ -39,11 +40,27 @@ export function Scroll({ label, children }: { readonly label: string; readonly c
   );
 }
 
-/** What members and the server say of a failure is English. */
-function Cause({ failure: { message } }: { readonly failure: Failure }): VNode {
+const CAUSES_ZH: Readonly<Record<string, string>> = {
+  INVALID_ARGUMENT: '输入有误。',
+  OUT_OF_RANGE: '所要的内容超出范围。',
+  PERMISSION_DENIED: '没有权限。',
+  UNAUTHENTICATED: '需要有效的登录。',
+  NOT_FOUND: '找不到所要的内容。',
+  ALREADY_EXISTS: '已经是这样了。',
+  ABORTED: '情况已经变化，请重新查看。',
+  FAILED_PRECONDITION: '目前的状态不允许这样做。',
+  RESOURCE_EXHAUSTED: '超出了限额。',
+  UNAVAILABLE: '暂时得不到应答。',
+  DEADLINE_EXCEEDED: '等待应答超时。',
+};
+
+/** What members and the server say of a failure is English, so the Chinese page goes by its code. */
+function Cause({ failure: { code, message, isOwn } }: { readonly failure: Failure }): VNode {
+  if (isOwn === true) return <State health="bad">{message}</State>;
   return (
     <State health="bad">
-      <span lang={/\p{Script=Han}/u.test(message) ? undefined : 'en'}>{message}</span>
+      {isChinese() && (CAUSES_ZH[code] ?? '出错了。')}
+      <Quote>{message}</Quote>
     </State>
   );
 }

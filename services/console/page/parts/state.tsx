@@ -1,6 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
-import type { Health, Role } from '../../api/protocol.ts';
-import { t } from '../language.ts';
+import type { Health, Role, Told } from '../../api/protocol.ts';
+import { said, t } from '../language.ts';
+import { Quote } from './quote.tsx';
 
 const SHAPES: Readonly<Record<Health, string>> = {
   good: 'M8 1a7 7 0 1 0 0 14A7 7 0 0 0 8 1Zm3.2 4.2 1.1 1.1L7 11.6 3.7 8.3l1.1-1.1L7 9.4Z',
@@ -25,6 +26,20 @@ export function State({ health, children }: { readonly health: Health; readonly 
       <Shape health={health} />
       <span>{children}</span>
     </span>
+  );
+}
+
+export function Says({ told: { health, text, quote } }: { readonly told: Told }): VNode {
+  return (
+    <State health={health}>
+      {said(text)}
+      {quote !== undefined && (
+        <>
+          {' '}
+          <Quote>{quote}</Quote>
+        </>
+      )}
+    </State>
   );
 }
 

@@ -13,7 +13,8 @@ import { VerdictBanner } from '../overview/verdict.tsx';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Await, Card } from '../parts/card.tsx';
 import { attempt } from '../parts/notice.tsx';
-import { State, roleName } from '../parts/state.tsx';
+import { Quote } from '../parts/quote.tsx';
+import { Says, State, roleName } from '../parts/state.tsx';
 import { request, useFeed } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { andMore, clock, minutes } from '../units.ts';
@@ -91,10 +92,10 @@ interface ArmProps {
 }
 
 function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
-  const { name } = useSession();
+  const name = said(useSession().name);
   const arm = async (): Promise<void> => {
     // Somebody else may be in the middle of the task.
-    if (!isProbing) await request('play.start', {});
+    if (!isProbing || asked === 'start') await request('play.start', {});
     isArmed = true;
     if (asked !== 'start') await request('play.hurt', asked);
   };
@@ -108,7 +109,7 @@ function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
       <p>
         {t(
           `From now on a click here injects a real fault into ${name}, without another question. All its clients will feel it. Each fault ends by itself after ${FAULT_MINUTES} minutes.`,
-          `从现在起，这里的每次点击都会在 ${name} 上制造真实的故障，不再询问。它的所有客户端都会受影响。每个故障在 ${FAULT_MINUTES} 分钟后自行结束。`,
+          `从现在起，这里的每次点击都会在${name}上制造真实的故障，不再询问。它的所有客户端都会受影响。每个故障在 ${FAULT_MINUTES} 分钟后自行结束。`,
         )}
         {asked !== 'start' && t(' The fault that you just clicked is the first.', '你刚才点的故障是第一个。')}
       </p>
@@ -248,9 +249,11 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
           </p>
         )}
         <ul class="pl-faults">
-          {play.faults.map(({ id, hurt, text, secondsLeft }) => (
+          {play.faults.map(({ id, text, quote, secondsLeft }) => (
             <li key={id}>
-              <span lang={hurt === null ? 'en' : undefined}>{said(text)}</span>
+              <span>
+                {said(text)} <Quote>{quote}</Quote>
+              </span>
               <span class="hint">{leftText(secondsLeft)}</span>
               <ActButton right="faults" label={`${t('Heal', '修复')}: ${said(text)}`} onClick={() => heal(id)}>
                 {t('Heal', '修复')}
@@ -281,10 +284,10 @@ function Story({ story }: Pick<Playground, 'story'>): VNode {
           </p>
         )}
         <ol class="pl-story" aria-live="polite">
-          {story.map(({ number, atMs, health, text }) => (
+          {story.map(({ number, atMs, ...told }) => (
             <li key={number}>
               <span class="hint">{clock(atMs)}</span>
-              <State health={health}>{said(text)}</State>
+              <Says told={told} />
             </li>
           ))}
         </ol>

@@ -5,7 +5,7 @@ import { BEATS_MAX, PROBE_LOG, TASK_STEPS } from '../../api/play.ts';
 import type { Beat, Playground } from '../../api/play.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
-import { MemberName, Shape, State } from '../parts/state.tsx';
+import { MemberName, Says, Shape } from '../parts/state.tsx';
 import { clock, duration } from '../units.ts';
 
 interface TaskProps {
@@ -59,7 +59,7 @@ export function Task({ play, switchOf }: TaskProps): VNode {
           <Strip beats={beats}>{({ slot }) => <Shape health={slot === null ? 'bad' : 'good'} />}</Strip>
         </div>
         <p class="pl-outcome">
-          <State health={outcome.health}>{said(outcome.text)}</State>
+          <Says told={outcome} />
         </p>
         <p class="hint">
           {t(

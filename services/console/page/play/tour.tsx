@@ -7,7 +7,8 @@ import { said, t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Await, Card } from '../parts/card.tsx';
 import { attempt } from '../parts/notice.tsx';
-import { Shape, State } from '../parts/state.tsx';
+import { Quote } from '../parts/quote.tsx';
+import { Says, Shape, State } from '../parts/state.tsx';
 import { request, useFeed, useQuery } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Chart } from './chart.tsx';
@@ -18,7 +19,7 @@ function titleOf(name: TourName): string {
     basic: t('A duel', '一场对决'),
     multi: t('A leader is lost', '领导者失联'),
     learner: t('A learner catches up', '学习者追上来'),
-    fast: 'Fast Paxos',
+    fast: t('Fast Paxos', '快速 Paxos'),
   }[name];
 }
 
@@ -127,7 +128,7 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
                   {check !== undefined && (
                     <p class="hint">
                       {check.holds ? t('Checked: ', '已核对：') : t('Contradicted: ', '与事件不符：')}
-                      <span lang="en">{check.because}</span>
+                      <Quote>{check.because}</Quote>
                     </p>
                   )}
                 </div>
@@ -143,19 +144,17 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
 
 function Status({ tour }: { readonly tour: Tour }): VNode {
   const { next, note, end, scenes } = tour;
-  const noted = note === null ? '' : said(note);
   if (next !== null)
     return (
       <p>
         <b>{t(`Step ${scenes.length + 1}: `, `第 ${scenes.length + 1} 步：`)}</b>
-        {said(next)} <span class="hint">{noted}</span>
+        {said(next)} {note !== null && <Says told={note} />}
       </p>
     );
   if (end === null) return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
   return (
-    <p class="row">
-      <State health={end.health}>{said(end.text)}</State>
-      {end.cause !== null && <span lang="en">{end.cause}</span>}
+    <p>
+      <Says told={end} />
     </p>
   );
 }
@@ -168,7 +167,7 @@ interface ControlsProps {
 
 function Controls({ name, tour, refusal }: ControlsProps): VNode {
   const [isAsking, setIsAsking] = useState(false);
-  const cluster = useSession().name;
+  const cluster = said(useSession().name);
   const runs: boolean = isRunning(tour);
   // A refusal may have passed, so it leaves the button on. The server checks again.
   const isOff = tour?.state === 'playing';
@@ -184,7 +183,8 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
         {tour !== null && <Status tour={tour} />}
         {!runs && refusal !== null && (
           <State health="unknown">
-            <span lang="en">{refusal}</span>
+            {t('Not on this cluster now: ', '此集群目前无法演示：')}
+            <Quote>{refusal}</Quote>
           </State>
         )}
         {tour === null && refusal === null && t('Each step waits for you.', '每一步都会等你。')}
@@ -210,7 +210,7 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
           <p>
             {t(
               `It writes to new logs in ${cluster} and cuts members off from one another, which all its clients will feel. The faults are healed when the tour ends, when you stop it, or soon after you leave this page.`,
-              `它会向 ${cluster} 的新日志写入，并切断成员之间的联系，所有客户端都会受影响。导览结束、被你停止或你离开此页后不久，故障都会修复。`,
+              `它会向${cluster}的新日志写入，并切断成员之间的联系，所有客户端都会受影响。导览结束、被你停止或你离开此页后不久，故障都会修复。`,
             )}
           </p>
         </Confirm>

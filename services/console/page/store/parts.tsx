@@ -3,6 +3,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { linkTo, useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { Await } from '../parts/card.tsx';
+import { Quote } from '../parts/quote.tsx';
 import { State } from '../parts/state.tsx';
 import { RequestError, failureOf } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
@@ -33,8 +34,8 @@ export function Answer<T>({
   return (
     <p class="failed" role="alert">
       <State health="bad">{refusals[failure.code] ?? other}</State>
-      <span class="store-wrap" lang="en">
-        {failure.message}
+      <span class="store-wrap">
+        <Quote>{failure.message}</Quote>
       </span>
       {isUnreachable && (
         <span>
@@ -52,7 +53,7 @@ export function guarded(write: Promise<unknown>): Promise<unknown> {
     const failure = failureOf(error);
     if (failure.code !== 'ABORTED' || failure.outcome !== 'none') throw error;
     const message = t(failure.message, '这个键已被他人创建、修改或删除，请重新查看。');
-    throw new RequestError({ ...failure, message });
+    throw new RequestError({ ...failure, message, isOwn: true });
   });
 }
 

@@ -1,5 +1,7 @@
 /** Previews and makes the move of a leader, with the code of `synodctl leader move`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
+import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { gather } from '../../../../shared/ops/gather.ts';
 import { laterOf } from '../../../../shared/ops/later.ts';
 import { text } from '../../../../shared/ops/language.ts';
@@ -9,28 +11,28 @@ import { askToLead } from '../../../../shared/ops/reach.ts';
 import { readClientLog } from '../../../../shared/wire/codec/client.ts';
 import type { MovePreview, MoveWish } from '../../api/members.ts';
 import type { Text, Told } from '../../api/protocol.ts';
+import type { Look } from '../overview/live.ts';
 import type { Setting } from '../route.ts';
 import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
-import { answersOf, leadersOf, rowOf } from './rows.ts';
-import type { Heard } from './rows.ts';
+import { stateOf } from './rows.ts';
 import { shellName } from '../../../../shared/ops/text.ts';
-import { Voters } from '../../../../shared/ops/diagnosis/voters.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
   const members = await gather(await patient(setting), { log: readClientLog(wish.log), all: false, logsMax: 1 });
-  return moveOf({ members, overview: await setting.overview() }, wish);
+  return moveOf({ ...(await setting.look()), members, diagnosis: diagnose({ members }) }, wish);
 }
 
-/** `heard`: with this log alone. Throws as `previewMove` rejects. */
-export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
-  const { members } = heard;
-  if (answersOf(members).every(({ logs }) => logs.length === 0))
+/** Throws as `previewMove` rejects. */
+export function moveOf(look: Look, { log, to }: MoveWish): MovePreview {
+  const { members, diagnosis } = look;
+  const known = diagnosis.logs.find(({ row }) => row.log === log);
+  if (known === undefined)
     throw new SynodError('NOT_FOUND', `no member that answers knows a log ${JSON.stringify(log)}`);
   const target = members.find(({ place, id }) => place.role === 'proposer' && id === to);
   if (target === undefined) throw new SynodError('NOT_FOUND', `there is no proposer ${to}`);
-  const from = leadersOf(members).get(log) ?? 0;
+  const from = known.leader ?? 0;
   if (from === to) throw new SynodError('ALREADY_EXISTS', `proposer ${to} leads this log already`);
   const unreachable = members.flatMap(({ place, id, said }) =>
     place.role === 'proposer' && typeof said === 'string' ? id : [],
@@ -48,17 +50,16 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
         '已选定的值、接受者及其能容忍的失效都保持不变。',
       ),
     ],
-    risks: [...learnerRisks(members, to), ...risksOf(target, mayLead, heard)],
+    risks: [...learnerRisks(diagnosis, to), ...risksOf(target, mayLead, look)],
     command: `synodctl leader move ${log.startsWith('-') ? '-- ' : ''}${shellName(log)} ${to}`,
     previewed: { from, number: laterOf(members)?.number ?? 1 },
   };
 }
 
-function learnerRisks(members: readonly Member[], to: number): Told[] {
+function learnerRisks({ members, voters }: Diagnosis, to: number): Told[] {
   const learners = members.filter(({ place, absent }) => place.role === 'learner' && absent !== 'not asked');
   const areUnreachable = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
-  if (!areUnreachable && !new Voters(members).proposers.some(({ id, lacksLearner }) => id === to && lacksLearner))
-    return [];
+  if (!areUnreachable && !voters.proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
   return [
     verdict(
       'bad',
@@ -95,9 +96,9 @@ function takeoverOf(from: number, to: number, isKnown: boolean): Text {
   return text(`${now.en} Proposer ${to} becomes its leader.`, `${now.zh}提议者 ${to} 将成为它的领导者。`);
 }
 
-function risksOf(target: Member, mayLead: readonly number[], heard: Heard): Told[] {
-  const { health, text: state } = rowOf(target, heard).state;
-  const standing = standingOf(heard);
+function risksOf(target: Member, mayLead: readonly number[], look: Look): Told[] {
+  const { health, text: state } = stateOf(target, look);
+  const standing = standingOf(look);
   return [
     ...mayLead.map((id) =>
       verdict(

@@ -1,125 +1,88 @@
-/** One look at the cluster, and the whole view that follows from it. */
+/** The whole view: the diagnosis, and what it does not have. */
 import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { idsOf } from '../../../../shared/membership/configuration.ts';
-import { changeText } from '../../../../shared/membership/differences.ts';
+import { changeWords } from '../../../../shared/membership/differences.ts';
 import { legalSystems } from '../../../../shared/ops/configuration/operator.ts';
 import { progressOf } from '../../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
 import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
-import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { Voters } from '../../../../shared/ops/diagnosis/voters.ts';
-import type { Problem as Reason } from '../../../../shared/ops/diagnosis/findings.ts';
-import type {
-  Certificate,
-  ChangeProgress,
-  MemberDetail,
-  MemberRow,
-  Members,
-  PastConfiguration,
-  Problem,
-} from '../../api/members.ts';
+import { without } from '../../../../shared/ops/diagnosis/voters.ts';
+import { nameOf } from '../../../../shared/ops/language.ts';
+import { whoOf } from '../../../../shared/ops/member.ts';
+import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { Trouble } from '../../api/overview.ts';
-import { firstOf, SHOWN, toldOf } from '../overview/draw.ts';
+import { LOGS_MAX } from '../overview/asker.ts';
+import { firstOf, forPage, toldOf } from '../overview/draw.ts';
+import type { Look } from '../overview/live.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
-import { LOGS_MAX, detailOf, leadersOf, ledUnseen, rowOf } from './rows.ts';
-import type { Heard } from './rows.ts';
+import { detailOf, rowOf } from './rows.ts';
 
-export interface Look extends Heard {
+export interface Facts {
   /** Undefined: no acceptor has reported its configurations. */
   readonly view: View | undefined;
   /** By address; undefined without TLS. */
   readonly certificates: ReadonlyMap<string, Certificate> | undefined;
 }
 
+export type Survey = Look & Facts;
+
 const LEADERS_MAX = 8;
 
-export function pictureOf(look: Look): Members {
-  const { members, overview, view, certificates } = look;
-  const standing = standingOf(look);
-  const quorums = standing && quorumsOf(standing);
-  const rows = members.map((member) => rowOf(member, look, certificates?.get(member.place.address)));
+export function pictureOf(survey: Survey): Members {
+  const { members, diagnosis, overview, view, certificates } = survey;
+  const standing = standingOf(survey);
+  const rows = members.map((member) => rowOf(member, survey, certificates?.get(member.place.address)));
   const progress = view === undefined || view.present.number === 1 ? undefined : changeOf(view);
-  const { canDecide, health, title } = overview.verdict;
-  const leaders = leadersOf(members);
-  const has = (...codes: Reason['code'][]): boolean => troublesOf(look, codes).length > 0;
-  // The quorums say nothing of single logs, nor of the links to learners.
-  const isTooGood = has('log-refused', 'store-full') || (has('partition') && quorums?.verdict.health === 'good');
+  const leaders = diagnosis.logs
+    .flatMap(({ row: { log }, leader }) =>
+      leader === null ? [] : { log, leader, canMove: !log.startsWith(RESERVED_LOG_PREFIX) },
+    )
+    .sort((a, b) => Number(b.canMove) - Number(a.canMove));
+  const history = view?.history ?? [];
   return {
-    verdict: canDecide === true && !isTooGood && quorums !== undefined ? quorums.verdict : { health, text: title },
-    problems: firstOf(problemsOf(look), SHOWN.troubles),
+    verdict: overview.verdict,
+    problems: forPage(overview).troubles,
     remarks: [
       ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),
-      ...remarksOf(rows, look),
+      ...remarksOf(rows, survey),
     ],
-    quorums,
+    quorums: standing && quorumsOf(standing),
     losses: standing === undefined ? [] : lossesNow(standing),
     systems: standing === undefined ? [] : legalSystems(standing.ids).map(({ setting }) => setting),
-    history: pastOf(view?.history ?? []),
+    history: history.toReversed().map((each) => {
+      const { number, quorum, by, atMs } = each;
+      return { number, acceptors: idsOf(each), quorum, change: changeWords(history, each), by, atMs };
+    }),
     progress,
     members: rows,
     hasTls: certificates !== undefined,
-    leaders: [...leaders]
-      .map(([log, leader]) => ({ log, leader, canMove: !log.startsWith(RESERVED_LOG_PREFIX) }))
-      .sort((a, b) => Number(b.canMove) - Number(a.canMove) || (a.log < b.log ? -1 : 1))
-      .slice(0, LEADERS_MAX),
-    leadersMore: Math.max(0, leaders.size - LEADERS_MAX) + ledUnseen(members),
-    logsMax: LOGS_MAX,
+    leaders: firstOf(leaders, LEADERS_MAX),
+    logsMax: overview.logs.total > diagnosis.logs.length ? LOGS_MAX : undefined,
   };
 }
 
-/** The newest first. */
-function pastOf(history: View['history']): PastConfiguration[] {
-  return history
-    .map((each) => {
-      const { number, quorum, by, atMs } = each;
-      return {
-        number,
-        acceptors: idsOf(each),
-        quorum,
-        change: number === 1 ? '' : changeText(history, each),
-        by,
-        atMs,
-      };
-    })
-    .reverse();
-}
-
 /** `at`: the address of a standby. Without it, a member goes before a standby that runs under its id. */
-export function memberIn(look: Look, name: string, at?: string): MemberDetail | null {
-  const named = look.members.filter(({ place: { role }, id }) => keyOf({ role, id }) === name);
+export function memberIn(survey: Survey, name: string, at?: string): MemberDetail | null {
+  const named = survey.members.filter((each) => keyOf(whoOf(each)) === name);
   const member =
     named.find(({ place }) => place.address === at) ?? named.find(({ standby }) => standby === undefined) ?? named[0];
   if (member === undefined) return null;
-  const problems = member.standby === 'unlisted' ? [] : problemsOf(look);
+  const problems = member.standby === 'unlisted' ? [] : survey.overview.troubles.shown;
   return {
-    ...detailOf(rowOf(member, look, look.certificates?.get(member.place.address)), member),
+    ...detailOf(rowOf(member, survey, survey.certificates?.get(member.place.address)), member),
     problems: problems.filter((each) => each.member !== undefined && keyOf(each.member) === name),
   };
 }
 
-/** Takes the voting acceptors from the overview. Undefined until it knows them, and if the members report no quorum system, or several. */
-export function standingOf(heard: Heard): Standing | undefined {
-  const { members, overview } = heard;
-  const { ids, quorum: system } = new Voters(members);
-  const isOpen = overview.members.some(
-    ({ role, counts, health }) => role === 'acceptor' && !counts && health === 'unknown',
-  );
-  if (system === undefined || (isOpen && overview.verdict.canDecide === null)) return undefined;
-  const voting = overview.members.filter(({ counts }) => counts).map(({ id }) => id);
-  const full = troublesOf(heard, ['journal-full', 'disk-full']).flatMap(({ member }) => member?.id ?? []);
-  return { system, ids, out: ids.filter((id) => !voting.includes(id) && !full.includes(id)), full };
-}
-
-function troublesOf({ overview }: Heard, codes: readonly Reason['code'][]): Trouble[] {
-  return overview.troubles.shown.filter(({ kind }) => codes.some((code) => code === kind));
-}
-
-function problemsOf({ overview }: Heard): Problem[] {
-  return overview.troubles.shown.map(({ key, health, title, member }) => ({ key, health, title, member }));
+/** Undefined while it is not known who can vote, and if the members report no quorum system, or several. */
+export function standingOf({ diagnosis, overview }: Look): Standing | undefined {
+  const { ids, quorum: system, voting, full } = diagnosis.voters;
+  if (system === undefined || overview.quorum.health === 'unknown' || diagnosis.verdict.reason.code === 'too-few-asked')
+    return undefined;
+  return { system, ids, out: without(ids, [...voting, ...full]), full };
 }
 
 const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };
@@ -166,23 +129,20 @@ function copyingOf({ state, copied, logs }: MemberProgress): Told {
   return verdict('warn', `has copied ${copied} of ${logs} logs`, `已复制 ${logs} 个日志中的 ${copied} 个`);
 }
 
-function remarksOf(rows: readonly MemberRow[], { members, view }: Look): Told[] {
-  const noticed = diagnose({ members, logsMax: 0 })
-    .findings.filter(({ reason }) => reason.code === 'versions-differ' || reason.code === 'journal-filling')
+function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Told[] {
+  const noticed = diagnosis.findings
+    .filter(({ reason }) => reason.code === 'versions-differ' || reason.code === 'journal-filling')
     .map((finding): Told => ({ health: 'warn', text: toldOf(finding) }));
-  const expiring = rows
-    .filter(({ certificate }) => certificate !== undefined && certificate.verdict.health !== 'good')
-    .map(({ name }) => name)
-    .join(', ');
-  const proposed = view?.proposed && changeText(view.history, view.proposed);
+  const expiring = nameOf(...rows.filter(({ certificate }) => (certificate?.verdict.health ?? 'good') !== 'good'));
+  const proposed = view?.proposed && changeWords(view.history, view.proposed);
   return [
     proposed !== undefined &&
       verdict(
         'warn',
-        `A further change has votes, and is not known to be agreed: ${proposed}.`,
-        `另一项变更已有投票，尚不确定是否已达成一致：${proposed}。`,
+        `A further change has votes, and is not known to be agreed: ${proposed.en}.`,
+        `另一项变更已有投票，尚不确定是否已达成一致：${proposed.zh}。`,
       ),
     ...noticed,
-    expiring !== '' && verdict('warn', `Renew the certificates of ${expiring}.`, `请更新这些成员的证书：${expiring}。`),
+    expiring.en !== '' && verdict('warn', `Renew the certificates of ${expiring.en}.`, `请更新${expiring.zh} 的证书。`),
   ].filter((remark) => remark !== false);
 }

@@ -9,10 +9,21 @@ import { inBoth, nameOf, quoted, ROLE_ORDER, sentence, text } from '../../../../
 import { isSame, ofRole } from '../../../../shared/ops/member.ts';
 import { countText } from '../../../../shared/ops/text.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { Hearing, LogLine, Overview, Quorum, Since, Some, Trouble, Verdict, Who } from '../../api/overview.ts';
+import type {
+  Backup,
+  Hearing,
+  LogLine,
+  Overview,
+  Quorum,
+  Since,
+  Some,
+  Trouble,
+  Verdict,
+  Who,
+} from '../../api/overview.ts';
 import type { Health, Text } from '../../api/protocol.ts';
 
-export const SHOWN = { troubles: 6, logs: 12, waits: 8 } as const;
+export const SHOWN = { troubles: 6, logs: 12, waits: 8, spans: 5 } as const;
 export const NOTHING = text('');
 export const NO_ANSWER = text('no answer yet', '尚未应答');
 
@@ -61,7 +72,8 @@ export function troubleOf(finding: Finding, since: Since): Trouble {
     log: isOfLog ? reason.logs[0] : undefined,
     label: wordsOf(finding, 'label'),
     title: wordsOf(finding, 'title'),
-    detail: joined(text(said.replace(/(?<=[^.…])$/, '.')), wordsOf(finding, 'advice')),
+    quote: said.replace(/(?<=[^.…])$/, '.'),
+    detail: wordsOf(finding, 'advice'),
     ...since,
   };
 }
@@ -69,6 +81,16 @@ export function troubleOf(finding: Finding, since: Since): Trouble {
 /** That of a log does not count: the proposer that it names may be healthy. */
 export function worstOf(member: Who, troubles: readonly Trouble[]): Trouble | undefined {
   return troubles.find((trouble) => trouble.log === undefined && isSame(trouble.member, member));
+}
+
+export function lagOf(member: Who, { findings }: Diagnosis): Extract<Reason, { code: 'lag' }> | undefined {
+  return findings.flatMap(({ reason, member: who }) => (reason.code === 'lag' && isSame(who, member) ? reason : []))[0];
+}
+
+export function backupOf({ backup, findings }: Diagnosis): Backup | undefined {
+  if (backup === undefined) return undefined;
+  const health = findings.some(({ reason }) => reason.code === 'backup-old') ? 'warn' : 'good';
+  return { ...backup, health, target: quoted(backup.target), spans: firstOf(backup.spans.toReversed(), SHOWN.spans) };
 }
 
 export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): Hearing {

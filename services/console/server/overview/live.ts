@@ -7,7 +7,7 @@ import { LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
 import type { RoleName } from '../../../../shared/ops/endpoints.ts';
 import { msText, quoted, text } from '../../../../shared/ops/language.ts';
-import { isReady, isSame, whoOf } from '../../../../shared/ops/member.ts';
+import { isReady, whoOf } from '../../../../shared/ops/member.ts';
 import type { Member, Said } from '../../../../shared/ops/member.ts';
 import { countText } from '../../../../shared/ops/text.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
@@ -16,11 +16,13 @@ import type { LogLine, MemberState, Overview, Since, Trouble, Wait } from '../..
 import type { Text } from '../../api/protocol.ts';
 import { LOGS_MAX } from './asker.ts';
 import {
+  backupOf,
   bannerOf,
   byRoleAndId,
   findingKey,
   firstOf,
   hearingOf,
+  lagOf,
   LOG_STATES,
   NO_ANSWER,
   NOTHING,
@@ -31,6 +33,14 @@ import {
   troubleOf,
   worstOf,
 } from './draw.ts';
+
+export interface Look {
+  /** All that were asked, also standbys. */
+  readonly members: readonly Member[];
+  readonly diagnosis: Diagnosis;
+  /** With all its troubles. */
+  readonly overview: Overview;
+}
 
 /** What one look leaves for the next. Nothing is kept of what it did not see. */
 interface Memory {
@@ -47,7 +57,7 @@ interface Memory {
 export class Live {
   #last: Memory | undefined;
 
-  overview(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, atMs: number): Overview {
+  look(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, atMs: number): Look {
     // After a pause, what the last look saw says nothing of what lasts.
     const last = this.#last && atMs - this.#last.atMs <= 2 * DEFAULT_TIMING.callMs ? this.#last : undefined;
     const then = last?.chosen.findLast((look) => look.atMs <= atMs - LAG_MS);
@@ -76,7 +86,7 @@ export class Live {
       .sort((a, b) => a.sinceMs - b.sinceMs);
     const lines = sortedLines(logs.map((log) => lineOf(log, last, next)));
     const quorum = quorumOf(diagnosis);
-    return {
+    const overview = {
       atMs,
       verdict: bannerOf(diagnosis, quorum, troubles),
       troubles: { shown: troubles, total: troubles.length },
@@ -85,7 +95,9 @@ export class Live {
       hearings: hearings.map((hearing) => hearingOf(hearing, atMs)),
       logs: firstOf(lines, SHOWN.logs, Math.max(lines.length, ...members.map(logsBeyond))),
       waits: firstOf(waits, SHOWN.waits),
+      backup: backupOf(diagnosis),
     };
+    return { members: all, diagnosis, overview };
   }
 }
 
@@ -104,17 +116,14 @@ function lineOf(
   return { log, ballot, chosen, leader, health, note: state === 'led' ? tookOver(predecessor) : note };
 }
 
-function stateOf(member: Member, { findings, voters }: Diagnosis, troubles: readonly Trouble[]): MemberState {
+function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Trouble[]): MemberState {
   const who = whoOf(member);
   const worst = worstOf(who, troubles);
-  const [lag] = findings.flatMap((each) =>
-    each.reason.code === 'lag' && isSame(each.member, who) ? each.reason.slots : [],
-  );
   return {
     ...who,
     ...(worst === undefined ? untroubled(member) : { health: worst.health, word: worst.label }),
-    fact: factOf(member, lag),
-    counts: who.role === 'acceptor' && voters.voting.includes(who.id),
+    fact: factOf(member, lagOf(who, diagnosis)?.slots),
+    counts: who.role === 'acceptor' && diagnosis.voters.voting.includes(who.id),
   };
 }
 
@@ -133,7 +142,7 @@ function factOf({ said }: Member, lag: number | undefined): Text {
       return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
     case 'acceptor': {
       const us = said.status.journal?.syncUs;
-      return us === undefined ? NOTHING : text(`fsync ${msText(us / 1_000)}`);
+      return us === undefined ? NOTHING : text(`fsync ${msText(us / 1_000)}`, `落盘 ${msText(us / 1_000)}`);
     }
     case 'learner':
       if (lag !== undefined) return text(`${countText(lag, 'slot')} behind`, `落后 ${lag} 个槽位`);
@@ -156,7 +165,7 @@ function waitsOf(member: Member, since: (key: string) => Since): Wait[] {
 }
 
 /** `at`: changes when the log moves on. */
-function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Text }[] {
+function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Text; quote?: string }[] {
   if (said.role === 'acceptor') return [];
   if (said.role === 'learner')
     return said.logs
@@ -165,7 +174,8 @@ function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Te
         log,
         at: String(applied),
         what: text(`slot ${applied}`, `槽位 ${applied}`),
-        forWhat: text(quoted(waitsFor)),
+        forWhat: NOTHING,
+        quote: quoted(waitsFor),
       }));
   return said.logs
     .filter(({ inFlight, queued }) => inFlight + queued > 0)

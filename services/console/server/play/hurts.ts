@@ -27,7 +27,7 @@ const STOP_PART = 1 / 8;
 export interface Look {
   readonly faults: readonly FaultLine[];
   /** The members that run without the setting `faults`. */
-  readonly unwilling: readonly string[];
+  readonly unwilling: readonly Who[];
   /** The members that may run, and did not list their faults. Of these, `faults` has only what this console injected. */
   readonly unreachable: readonly Who[];
 }
@@ -58,12 +58,12 @@ export class Hurts {
       lists.set(place.address, await listOf(place, timeoutMs ?? reach.timeoutMs, reach));
     });
     const lines = new Map(signalled.map((line) => [line.id, line]));
-    const unwilling: string[] = [];
+    const unwilling: Place[] = [];
     const unreachable: Place[] = [];
     for (const place of members) {
       const listed = lists.get(place.address) ?? (has(signalled, 'pause', place) ? 'unreachable' : []);
       if (place.isStandby && typeof listed === 'string') continue;
-      if (listed === 'unwilling') unwilling.push(keyOf(place));
+      if (listed === 'unwilling') unwilling.push(place);
       else if (listed === 'unreachable') unreachable.push(place);
       else for (const fault of listed) if (!lines.has(fault.id)) lines.set(fault.id, lineOf(fault, place));
     }
@@ -71,7 +71,7 @@ export class Hurts {
       if (endsAtMs < Date.now()) this.#made.delete(id);
       else if (unreachable.some(({ address }) => address === place.address))
         lines.set(id, lineOfHurt(hurt, secondsUntil(endsAtMs)));
-    return { faults: [...lines.values()], unwilling: unwilling.sort(), unreachable };
+    return { faults: [...lines.values()], unwilling, unreachable };
   }
 
   async make(hurt: Hurt): Promise<void> {
@@ -117,16 +117,13 @@ export class Hurts {
     return (await this.#healMessages(ofMessages)) || signalled.length > 0;
   }
 
-  /** Heals what this console has done. `isStopping`: its processes may stop with it, so none is started again. */
-  async undo(isStopping = false): Promise<void> {
-    if (!isStopping) {
-      await this.heal([...this.#made.keys(), ...this.#revivals.keys()]);
-      return;
-    }
+  /** Heals what this console has done. `isStopping`: its processes may stop with it, so none is started again. Returns as `heal`. */
+  async undo(isStopping = false): Promise<boolean> {
+    if (!isStopping) return this.heal([...this.#made.keys(), ...this.#revivals.keys()]);
     for (const { timer } of this.#revivals.values()) clearTimeout(timer);
-    if (this.#made.size === 0) return;
+    if (this.#made.size === 0) return false;
     for (const { id, hurt } of await this.#signalled()) if (hurt?.kind === 'pause') await this.#revive(id, hurt.member);
-    await this.#healMessages([...this.#made.keys()], Math.ceil(this.#setting.patienceMs * STOP_PART));
+    return this.#healMessages([...this.#made.keys()], Math.ceil(this.#setting.patienceMs * STOP_PART));
   }
 
   async #healMessages(ids: readonly string[] | undefined, timeoutMs = this.#setting.patienceMs): Promise<boolean> {
@@ -257,9 +254,11 @@ const WAYS: Readonly<Record<FaultDirection, string>> = { in: 'from', out: 'to', 
 
 function lineOf({ id, action, peers, direction, forMs }: Fault, at: Who): FaultLine {
   const hurt = hurtOf(id);
-  const other = `${id}, at ${keyOf(at)}: ${actionText(action)} ${WAYS[direction]} ${peersText(peers.slice(0, 16))}`;
   const secondsLeft = forMs === 0 ? null : Math.ceil(forMs / 1_000);
-  return hurt === null ? { id, hurt, text: text(other), cuts: [], secondsLeft } : lineOfHurt(hurt, secondsLeft);
+  if (hurt !== null) return lineOfHurt(hurt, secondsLeft);
+  const { en, zh } = nameOf(at);
+  const quote = `${id}: ${actionText(action)} ${WAYS[direction]} ${peersText(peers.slice(0, 16))}`;
+  return { id, hurt, text: text(`a fault at ${en}`, `${zh} 上的故障`), quote, cuts: [], secondsLeft };
 }
 
 /** Faults are switched off there. */

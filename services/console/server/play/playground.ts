@@ -3,6 +3,7 @@ import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
 import { nameOf, text } from '../../../../shared/ops/language.ts';
+import type { Who } from '../../api/overview.ts';
 import { BEATS_MAX } from '../../api/play.ts';
 import type { Beat, Hurt, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
@@ -46,7 +47,7 @@ export class Ground {
   async show(isTouring: boolean): Promise<Playground> {
     const look = this.#look;
     const { faults, unwilling, unreachable } = await look();
-    const overview = await this.#setting.overview();
+    const { overview } = await this.#setting.look();
     const seats = seatsOf(overview, faults);
     if (look === this.#look) {
       this.#seats = seats;
@@ -81,13 +82,18 @@ export class Ground {
     const { faults, unreachable } = await this.#hurts.look(this.#setting.patienceMs);
     const [fault] = faults;
     if (fault !== undefined)
-      throw new SynodError('FAILED_PRECONDITION', `a fault is in force (${fault.text.en}): heal all faults first`);
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `a fault is in force (${fault.quote ?? fault.text.en}): heal all faults first`,
+      );
     if (unreachable.length > 0)
       throw new SynodError('UNAVAILABLE', `no answer from ${nameOf(...unreachable).en}, so faults there are not known`);
   }
 
   async start(): Promise<void> {
     const reach = await withPresentAcceptors(await this.#setting.reach(), { standbys: false });
+    // The first step needs all acceptors.
+    if (this.#probing !== undefined) await this.#undo();
     this.#step = 'spare';
     if (this.#probing !== undefined) return;
     const probing = new AbortController();
@@ -96,11 +102,11 @@ export class Ground {
     this.#actedAtMs = 0;
     const signal = AbortSignal.any([probing.signal, this.#setting.stopping]);
     probe(reach, { signal, onBeat: (beat) => this.#beat(beat) }).catch((error: unknown) => {
-      const why = messageOf(error);
       this.stopProbe();
       this.#outcome = {
         health: 'bad',
-        text: text(`The console cannot propose values: ${why}`, `控制台无法提议：${why}`),
+        text: text('The console cannot propose values.', '控制台无法提议。'),
+        quote: messageOf(error),
       };
       this.#tell(this.#outcome);
     });
@@ -110,16 +116,23 @@ export class Ground {
     if (this.#probing === undefined) return;
     this.#probing.abort();
     this.#probing = undefined;
+    if (this.#step !== 'done') this.#step = 'spare';
     this.#outcome = {
       health: 'unknown',
       text: text('The console has stopped proposing values.', '控制台已停止提议。'),
     };
+    this.#tell(this.#outcome);
   }
 
   /** `isStopping`: the console stops. */
   async stop(isStopping = false): Promise<void> {
     this.stopProbe();
-    await this.#change(this.#hurts.undo(isStopping));
+    await this.#undo(isStopping);
+  }
+
+  async #undo(isStopping = false): Promise<void> {
+    if (await this.#change(this.#hurts.undo(isStopping)))
+      this.#acted(text('Healed: the faults of this console.', '已修复：本控制台制造的故障。'));
   }
 
   async hurt(hurt: Hurt): Promise<void> {
@@ -183,11 +196,12 @@ export class Ground {
   }
 }
 
-function refusalOf(unwilling: readonly string[], isTouring: boolean): Text | null {
+function refusalOf(unwilling: readonly Who[], isTouring: boolean): Text | null {
+  const { en, zh } = nameOf(...unwilling);
   if (unwilling.length > 0)
     return text(
-      `Faults are switched off at ${unwilling.join(', ')}, as they should be in production. To play, start a cluster with --faults: npm start -- --faults`,
-      `${unwilling.join('、')} 关闭了故障注入，生产环境本应如此。想动手试试，请用 --faults 启动集群：npm start -- --faults`,
+      `Faults are switched off at ${en}, as they should be in production. To play, start a cluster with --faults: npm start -- --faults`,
+      `${zh} 关闭了故障注入，生产环境本应如此。想动手试试，请用 --faults 启动集群：npm start -- --faults`,
     );
   return isTouring
     ? text('A tour is running. It has the cluster to itself until it ends.', '导览正在进行。结束之前，集群归它独用。')

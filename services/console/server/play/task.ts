@@ -12,6 +12,7 @@ export interface Seats extends Pick<Overview, 'quorum' | 'verdict'> {
   readonly acceptors: Playground['acceptors'];
   /** The number of acceptors that are neither cut off, paused nor killed. */
   readonly untouched: number;
+  readonly hasFaults: boolean;
   /** Why the log of the probe does not go on, if the overview knows. */
   readonly hindrance: Text | undefined;
 }
@@ -27,7 +28,7 @@ export function seatsOf(
   );
   const acceptors = all.map((each) => ({ id: each.id, isAway: !each.counts || !untouched.includes(each) }));
   const hindrance = logs.shown.find(({ log, health }) => log === PROBE_LOG && health === 'bad')?.note;
-  return { acceptors, untouched: untouched.length, hindrance, quorum, verdict };
+  return { acceptors, untouched: untouched.length, hasFaults: faults.length > 0, hindrance, quorum, verdict };
 }
 
 /** The acceptors that are away, if the value was chosen without any of them. */
@@ -37,7 +38,8 @@ function chosenWithout({ slot, voters }: Beat, { acceptors }: Seats): number[] {
 }
 
 export function stepAfter(step: TaskStep, beat: Beat, seats: Seats): TaskStep {
-  if (step === 'done') return step;
+  // After a new start, members take some seconds to notice that all is healed.
+  if (step === 'done' || (step === 'spare' && !seats.hasFaults)) return step;
   if (beat.slot === null) return seats.quorum.health === 'bad' ? 'heal' : step;
   if (step === 'heal') return 'done';
   return step === 'spare' && chosenWithout(beat, seats).length > 0 ? 'stop' : step;

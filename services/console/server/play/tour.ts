@@ -1,5 +1,5 @@
 /** One demonstration of `synodctl demo`, played scene by scene for a page. */
-import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
+import { messageOf } from '../../../../shared/base/errors.ts';
 import { playDemo } from '../../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../../shared/ops/demo/demos.ts';
 import type { Stage } from '../../../../shared/ops/demo/stage.ts';
@@ -49,8 +49,10 @@ export class RunningTour {
       signal: this.#stop.signal,
       heldMsMax: PAUSES_MAX * WAIT_MS_MAX,
       teller: (stage) => this.#tellerOn(stage),
-      onAgain: (why) =>
-        this.#set({ note: text(`Played again, with another log: ${why}.`, `换了一个日志重新演示：${why}。`) }),
+      onAgain: (quote) =>
+        this.#set({
+          note: { health: 'unknown', text: text('Played again, with another log.', '换了一个日志重新演示。'), quote },
+        }),
       onClosed: ({ unhealed, faultMs }) => {
         this.#endScene?.();
         this.#faultMs = faultMs;
@@ -66,7 +68,11 @@ export class RunningTour {
         if (this.#stop.signal.aborted)
           this.#end('stopped', { health: 'unknown', text: this.#stop.signal.reason as Text });
         else
-          this.#end('failed', { health: 'bad', text: text('The tour has failed.', '导览失败了。') }, messageOf(error));
+          this.#end('failed', {
+            health: 'bad',
+            text: text('The tour has failed.', '导览失败了。'),
+            quote: messageOf(error),
+          });
       },
     );
   }
@@ -80,11 +86,8 @@ export class RunningTour {
   }
 
   next(played: number): void {
-    if (this.#tour.state !== 'waiting' || played !== this.#tour.scenes.length)
-      throw new SynodError(
-        'FAILED_PRECONDITION',
-        `the tour does not wait after step ${played}: it has gone on, or ended`,
-      );
+    // A second click, or that of another page.
+    if (this.#tour.state !== 'waiting' || played !== this.#tour.scenes.length) return;
     this.#allowed = played + 1;
     this.#goOn?.();
   }
@@ -141,8 +144,12 @@ export class RunningTour {
     this.#stop.signal.throwIfAborted();
   }
 
-  #end(state: Tour['state'], told: Told, cause: string | null = null): void {
-    this.#set({ state, next: null, end: { ...withHealing(told, [...this.#unhealed.values()], this.#faultMs), cause } });
+  #end(state: Tour['state'], told: Told): void {
+    this.#set({
+      state,
+      next: null,
+      end: { ...told, ...withHealing(told, [...this.#unhealed.values()], this.#faultMs) },
+    });
   }
 
   #set(changes: Partial<Tour>): void {

@@ -1,0 +1,46 @@
+/** How old the backup is, and what can be restored from it. */
+import type { VNode } from 'preact';
+import type { Overview } from '../../api/overview.ts';
+import { t } from '../language.ts';
+import { State } from '../parts/state.tsx';
+import { duration, moment, size } from '../units.ts';
+
+export function Backup({ overview: { backup } }: { readonly overview: Pick<Overview, 'backup'> }): VNode {
+  if (backup === undefined)
+    return (
+      <p class="empty">
+        {t(
+          'No learner that answers knows of a backup. This writes one:',
+          '应答的学习者都不知道有备份。此命令可写入备份：',
+        )}{' '}
+        <code>synod backup</code>
+      </p>
+    );
+  const { health, target, ageMs, bytes, spans } = backup;
+  const age = duration(ageMs);
+  return (
+    <div class="ov-backup">
+      <State health={health}>{t(`Its newest point is ${age} old.`, `最新的恢复点在 ${age} 前。`)}</State>
+      <p class="muted">
+        <code>{target}</code> · {size(bytes)}
+      </p>
+      <h3>{t('Any moment of these spans can be restored', '可恢复到以下时段内的任一时刻')}</h3>
+      <ul>
+        {spans.shown.map(({ fromMs, toMs }) => (
+          <li key={fromMs}>
+            <span>{moment(fromMs)}</span> – <span>{moment(toMs)}</span>
+          </li>
+        ))}
+      </ul>
+      <p class="hint">
+        {t('Times are in your time zone. ', '时间按你所在的时区显示。')}
+        {spans.total > spans.shown.length && (
+          <>
+            {t('Older spans: ', '更早的时段：')}
+            <code>synodctl backup list</code>
+          </>
+        )}
+      </p>
+    </div>
+  );
+}
