@@ -47,6 +47,8 @@ export class AcceptorNode {
   readonly #held = new Fifo<Held>();
   #inboxBytes = 0;
   #synced: number;
+  /** When the event came that is being handled. */
+  #stepAt = 0;
 
   constructor(machine: Acceptor, journal: Journal, ports: AcceptorPorts) {
     this.#machine = machine;
@@ -89,6 +91,7 @@ export class AcceptorNode {
   }
 
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
+    this.#stepAt = moment.now;
     this.#inboxBytes -= valueBytesOf(event);
     if (event.kind === 'loaded') this.#loads.onHandled(event.id);
     if (event.kind === 'close') this.#loads.onClosed();
@@ -102,6 +105,7 @@ export class AcceptorNode {
         return void this.#journal.append(encodeRecord(effect.record));
       case 'note':
         if (this.#trace?.isOn === true) this.#trace.note(effect.note);
+        this.#trace?.remember(effect.note, this.#journal.newest, this.#stepAt);
         return this.#ports.note(effect.note);
       case 'load':
         return this.#loads.push(effect);
@@ -113,7 +117,7 @@ export class AcceptorNode {
 
   #onSynced(synced: number): void {
     this.#ports.recorded?.(synced - this.#synced);
-    if (this.#trace?.isOn === true) this.#trace.synced(synced, synced - this.#synced);
+    this.#trace?.synced(synced, synced - this.#synced);
     this.#synced = synced;
     this.#release(synced);
   }

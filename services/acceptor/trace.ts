@@ -1,4 +1,5 @@
 /** The trace of an acceptor: messages received, what the machine did with them, and what was sent once it was durable (R3). */
+import { Fifo } from '../../shared/base/fifo.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import { BALLOT_ZERO, isFast } from '../../shared/paxos/ballot.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
@@ -19,6 +20,8 @@ export class AcceptorTrace {
   /** The sender of the Accept that is being handled, and the value in it. */
   #asked: Pick<TraceDraft, 'peer' | 'value'> = {};
   #cause = 0;
+  /** Votes and promises that wait for the disk. */
+  readonly #unsynced = new Fifo<{ readonly note: Note; readonly position: number; readonly since: number }>();
 
   /** `learnerOf`: returns the learner that a token stands for. */
   constructor(tracer: Tracer, learnerOf: (token: string) => number | undefined) {
@@ -55,6 +58,12 @@ export class AcceptorTrace {
     recordNote(this.tracer, note, { ...(isOfNobody ? this.#asked : {}), cause: this.#cause });
   }
 
+  /** For the recent past, whether or not anybody follows. A vote or a promise counts once the journal is durable up to `position`. */
+  remember(note: Note, position: number, since: number): void {
+    if (note.kind === 'voted' || note.kind === 'promised') this.#unsynced.push({ note, position, since });
+    else this.tracer.recent.note(note);
+  }
+
   /** A message is sent; `cause` is the value of `cause` when it was created. */
   sent(outgoing: Outgoing, cause: number): void {
     if (outgoing.kind === 'reply') {
@@ -71,7 +80,15 @@ export class AcceptorTrace {
 
   /** The journal is durable up to this position; `count` entries are new. */
   synced(position: number, count: number): void {
-    this.tracer.record({ kind: 'synced', first: position, count });
+    if (this.isOn) this.tracer.record({ kind: 'synced', first: position, count });
+    for (
+      let next = this.#unsynced.peek();
+      next !== undefined && next.position <= position;
+      next = this.#unsynced.peek()
+    ) {
+      this.#unsynced.shift();
+      this.tracer.recent.note(next.note, next.since);
+    }
   }
 
   #heard(token: string, id: number): void {

@@ -83,6 +83,16 @@ export class Intake {
     return this.#window.waiting;
   }
 
+  /** For each log, how many entries have no answer yet, and when the oldest came. */
+  unanswered(): Iterable<{ log: string; count: number; since: number }> {
+    const logs = new Map<string, { log: string; count: number; since: number }>();
+    for (const { log, count, deadline, demand } of this.#pending.values()) {
+      const { count: before = 0, since = Infinity } = logs.get(log) ?? {};
+      logs.set(log, { log, count: before + count, since: Math.min(since, deadline - demand.timeoutMs) });
+    }
+    return logs.values();
+  }
+
   /** How many of the payloads from `from` on can be one proposal: they fit into an Accept, and all are taken or none. */
   together(log: string, payloads: readonly Uint8Array[], from: number): number {
     const room = this.#roomFor(log);

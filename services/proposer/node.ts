@@ -231,6 +231,7 @@ export class ProposerNode {
         return;
       case 'ended':
         this.history.add(effect.proposal, effect.answer);
+        this.#ports.trace?.remember(effect.proposal, effect.answer);
         return;
       case 'progress':
         this.intake.onProgress(effect.token, effect.progress);
@@ -249,6 +250,7 @@ export class ProposerNode {
         return;
       case 'note':
         this.#ports.note(effect.note);
+        this.#ports.trace?.tracer.recent.note(effect.note);
         logNote(this.#ports.log, effect.note);
         return;
       default:

@@ -1,5 +1,6 @@
 /** The trace of a proposer: proposals and their answers, both phases as it sees them, and changes of leadership. */
 import type { Batch } from '../../shared/base/batch.ts';
+import { readEntryId } from '../../shared/machine/entry.ts';
 import type { FromAcceptor, ToAcceptor } from '../../shared/paxos/messages.ts';
 import { answerAt, eachRange } from '../../shared/paxos/peers.ts';
 import type { Answer, PeerMessage } from '../../shared/paxos/peers.ts';
@@ -61,6 +62,22 @@ export class ProposerTrace implements MachineTrace<ProposerEvent, ProposerEffect
       default:
         return;
     }
+  }
+
+  /** For the recent past, whether or not anybody follows. */
+  remember({ log, entries, via, since }: Proposal, whole: Answer): void {
+    const peer = via === undefined ? undefined : proposer(via.peer);
+    const { recent } = this.tracer;
+    eachRange(whole, entries.count, (answer, at, count) => {
+      if (answer.kind === 'chosen')
+        recent.answer({ kind: 'answered', log, first: answer.slot, count, word: 'chosen', peer, isDeed: true }, since);
+      // The refusal of a forwarded proposal is told by the proposer that the client asked.
+      else if (via === undefined) {
+        const { client, session, sequence } = readEntryId(entries.first);
+        const proposal = client === '' ? undefined : { client, session, sequence: sequence + at };
+        recent.deed({ ...answerDraft(answer), kind: 'answered', log, count, proposal, isDeed: true }, since);
+      }
+    });
   }
 
   #propose(event: ProposerEvent & { kind: 'propose' }): void {

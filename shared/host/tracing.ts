@@ -2,23 +2,33 @@
  * TraceService of a role: its tracer, and one stream for each follower. Events are collected for a moment and sent together, outside of the
  * ticks in which they happened. If a follower does not read, its queue fills up, and the role goes on.
  */
+import { randomInt } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
-import { Tracer } from '../trace/tracer.ts';
+import { isUsersLog } from '../trace/recent.ts';
+import type { Kept } from '../trace/recent.ts';
+import { noteDraft } from '../trace/role-trace.ts';
+import { Tracer, eventOf } from '../trace/tracer.ts';
 import type { TraceQueue } from '../trace/tracer.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, writeRole } from '../wire/codec/header.ts';
 import type { Header } from '../wire/codec/header.ts';
 import { TRACE_LIMITS, readFollow, writeTraceEvent } from '../wire/codec/trace.ts';
 import { TraceServiceService } from '../wire/gen/synod/v1/trace_service.ts';
-import type { TraceServiceFollowRequest, TraceServiceFollowResponse } from '../wire/gen/synod/v1/trace_service.ts';
+import type {
+  TraceServiceFollowRequest,
+  TraceServiceFollowResponse,
+  TraceServiceRecentRequest,
+  TraceServiceRecentResponse,
+  TraceStep,
+} from '../wire/gen/synod/v1/trace_service.ts';
 import { served } from '../wire/raw.ts';
 import { realClock } from '../process/clock.ts';
 import { service } from '../rpc/methods.ts';
 import type { ServedService } from '../rpc/methods.ts';
 import type { Metrics } from '../process/telemetry/metrics.ts';
 import { isOperator } from '../wire/rights.ts';
-import type { Stream } from '../wire/calls.ts';
+import type { Call, Stream } from '../wire/calls.ts';
 
 export interface TracingOptions {
   readonly self: Header;
@@ -40,6 +50,7 @@ export class Tracing {
   readonly tracer: Tracer;
   readonly #options: TracingOptions;
   readonly #clock: Clock;
+  readonly #start = randomInt(1, 2 ** 48);
 
   constructor(options: TracingOptions) {
     const { clock = realClock, metrics, self } = options;
@@ -61,7 +72,22 @@ export class Tracing {
       follow: (request, stream) => {
         this.#follow(request, stream);
       },
+      recent: (request, call) => this.#recent(request, call),
     });
+  }
+
+  #recent({ header, after, start }: TraceServiceRecentRequest, call: Call): TraceServiceRecentResponse {
+    const { self } = this.#options;
+    checkHeader(readClientHeader(header), self, ANY_ROLE, call);
+    const { recent } = this.tracer;
+    const { steps, first, lasting } = recent.read(start === this.#start ? after : 0);
+    const atMs = this.#clock.now();
+    const waiting = [...recent.waiting()].flatMap(({ log, count, since }) =>
+      isUsersLog(log)
+        ? writeStep({ number: 0, what: { kind: 'proposed', log, count, isDeed: true }, atMs, ms: atMs - since })
+        : [],
+    );
+    return { ...stampOf(self, atMs), start: this.#start, steps: steps.flatMap(writeStep), first, lasting, waiting };
   }
 
   #follow(request: TraceServiceFollowRequest, stream: Follower): void {
@@ -87,6 +113,24 @@ export class Tracing {
     stream.onCancelled(gone);
     outlet.greet();
   }
+}
+
+/** Who answers, and when. */
+function stampOf(
+  { role, id }: Header,
+  nowMs: number,
+): Pick<TraceServiceFollowResponse, 'role' | 'id' | 'timeUs' | 'wallUs'> {
+  const wallUs = Math.round((performance.timeOrigin + nowMs) * 1_000);
+  return { role: writeRole(role), id, timeUs: Math.round(nowMs * 1_000), wallUs };
+}
+
+/** None for a note that is no event. */
+function writeStep({ number, what, atMs, ms }: Kept): TraceStep[] {
+  const draft = 'isDeed' in what ? what : noteDraft(what);
+  if (draft === undefined) return [];
+  const { revision = 0, revisions = 0 } = 'isDeed' in what ? what : {};
+  const event = writeTraceEvent(eventOf(draft, number, atMs));
+  return [{ event, tookUs: Math.max(0, Math.round(ms * 1_000)), revision, revisions }];
 }
 
 /** Writes one follower's queue to its stream. */
@@ -144,13 +188,8 @@ class Outlet {
   }
 
   #write(events: TraceServiceFollowResponse['events']): void {
-    const { role, id } = this.#self;
-    const nowMs = this.#clock.now();
     const taken = this.#stream.send({
-      role: writeRole(role),
-      id,
-      timeUs: Math.round(nowMs * 1_000),
-      wallUs: Math.round((performance.timeOrigin + nowMs) * 1_000),
+      ...stampOf(this.#self, this.#clock.now()),
       events,
       dropped: this.#queue.dropped,
     });

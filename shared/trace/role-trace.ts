@@ -48,7 +48,7 @@ export function recordNote(tracer: Tracer, note: Note, more: Partial<TraceDraft>
   if (draft !== undefined) tracer.record({ ...draft, ...more });
 }
 
-function noteDraft(note: Note): TraceDraft | undefined {
+export function noteDraft(note: Note): TraceDraft | undefined {
   switch (note.kind) {
     case 'voted':
     case 'learned':

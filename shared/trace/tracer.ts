@@ -12,6 +12,7 @@ import { STORE_LOG_PREFIX } from '../machine/stores.ts';
 import type { AnyTraceEvent, TraceFilter } from '../wire/codec/trace.ts';
 import { ProposalMatch, proposalsIn } from './proposal-match.ts';
 import type { TracedBatches, TracedProposals } from './proposal-match.ts';
+import { Recent } from './recent.ts';
 
 /** What a role knows about an event. The tracer adds the rest. */
 export type TraceDraft = Pick<AnyTraceEvent, 'kind'> & Partial<AnyTraceEvent> & { readonly batches?: TracedBatches };
@@ -42,6 +43,8 @@ interface Wants {
 const UNBOUNDED: TraceBudget = { burst: Infinity, aSecond: Infinity };
 
 export class Tracer {
+  /** What is kept without followers, too. */
+  readonly recent: Recent;
   readonly #now: () => number;
   readonly #budget: TraceBudget;
   readonly #queues = new Set<TraceQueue>();
@@ -53,6 +56,7 @@ export class Tracer {
 
   /** `now`: monotonic milliseconds of the role. */
   constructor(now: () => number, budget: TraceBudget = UNBOUNDED) {
+    this.recent = new Recent(now);
     this.#now = now;
     this.#budget = budget;
   }
@@ -114,28 +118,7 @@ export class Tracer {
 
   /** Records an event for all followers that want it; returns its sequence number. */
   record(draft: TraceDraft): number {
-    const event: Countable = {
-      kind: draft.kind,
-      sequence: ++this.#sequence,
-      atMs: draft.atMs ?? this.#now(),
-      cause: draft.cause ?? 0,
-      log: draft.log ?? '',
-      message: draft.message,
-      peer: draft.peer,
-      ballot: draft.ballot,
-      higher: draft.higher,
-      first: draft.first,
-      count: draft.count ?? 0,
-      number: draft.number ?? 0,
-      word: draft.word ?? '',
-      why: draft.why ?? '',
-      outcome: draft.outcome,
-      phase: draft.phase,
-      protocol: draft.protocol,
-      proposal: draft.proposal,
-      value: draft.value,
-      votes: draft.votes ?? NO_VOTES,
-    };
+    const event = eventOf(draft, ++this.#sequence, draft.atMs ?? this.#now());
     this.#newest = event;
     const proposals = draft.batches === undefined ? undefined : proposalsIn(draft.batches);
     const { burst, waitingMax = Infinity } = this.#budget;
@@ -154,6 +137,31 @@ export class Tracer {
       ids: filters.some(({ proposal }) => proposal !== undefined),
     };
   }
+}
+
+export function eventOf(draft: TraceDraft, sequence: number, atMs: number): Countable {
+  return {
+    kind: draft.kind,
+    sequence,
+    atMs,
+    cause: draft.cause ?? 0,
+    log: draft.log ?? '',
+    message: draft.message,
+    peer: draft.peer,
+    ballot: draft.ballot,
+    higher: draft.higher,
+    first: draft.first,
+    count: draft.count ?? 0,
+    number: draft.number ?? 0,
+    word: draft.word ?? '',
+    why: draft.why ?? '',
+    outcome: draft.outcome,
+    phase: draft.phase,
+    protocol: draft.protocol,
+    proposal: draft.proposal,
+    value: draft.value,
+    votes: draft.votes ?? NO_VOTES,
+  };
 }
 
 export class TraceQueue {

@@ -84,7 +84,7 @@ export const RIGHTS: Rights = new Map([
     // A backup is made of copies, too.
     catchUp: ['learner', 'operator'],
   }),
-  ...rights(TraceServiceService, { follow: READ }),
+  ...rights(TraceServiceService, { follow: READ, recent: READ }),
   ...rights(FaultServiceService, { add: OPERATE, list: READ, heal: OPERATE }),
 ]);
 

@@ -9,6 +9,7 @@ import {
   MaintenanceService,
   WatchService,
 } from './gen-store/etcd/rpc.ts';
+import { ChangesServiceService } from './gen-store/synod/store/v1/changes.ts';
 import { InstallServiceService } from './gen-store/synod/store/v1/install.ts';
 import type { CallerRole } from './rights.ts';
 
@@ -20,12 +21,12 @@ const READING: ReadonlySet<string> = new Set([
   ...[AuthService.authStatus, AuthService.authenticate, AuthService.userGet, AuthService.roleGet].map(
     ({ path }) => path,
   ),
-  ...[ElectionService.leader, ElectionService.observe].map(({ path }) => path),
+  ...[ElectionService.leader, ElectionService.observe, ChangesServiceService.changes].map(({ path }) => path),
 ]);
 
 const SERVICES = [
   ...[KVService, WatchService, LeaseService, ClusterService, MaintenanceService],
-  ...[AuthService, LockService, ElectionService, InstallServiceService],
+  ...[AuthService, LockService, ElectionService, InstallServiceService, ChangesServiceService],
 ];
 
 export const STORE_RIGHTS: ReadonlyMap<string, readonly CallerRole[]> = new Map(

@@ -103,6 +103,7 @@ test('at a store, readers may call the methods that are listed here, and clients
   expect(Object.fromEntries(found)).toEqual({
     ...Object.fromEntries(STORE_METHODS.map(({ path }) => [nameOf(path), ['client', 'operator']])),
     'InstallService/Install': ['client', 'operator'],
+    'ChangesService/Changes': ['reader', 'client', 'operator'],
     ...Object.fromEntries(READING.map((name) => [name, ['reader', 'client', 'operator']])),
   });
 });

@@ -15,6 +15,7 @@ import type { Steps } from '../../../shared/kv/steps.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { isShort } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
+import type { Recent } from '../../../shared/trace/recent.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { StoppedLogs } from '../stopped.ts';
@@ -46,6 +47,8 @@ export interface StoreNodePorts extends ReadPorts {
   readonly version: () => number;
   /** The ids of the other learners that answer. */
   readonly others: () => readonly number[];
+  /** Is told the revisions of each slot, and how long the commands of this learner took. Default: nobody is. */
+  readonly recent?: Recent;
   /** Time does not move the clock of the store; only `advance` does. For the tests of users. Default false. */
   readonly hasVirtualTime?: boolean;
   /**
@@ -99,8 +102,11 @@ export class StoreNode {
       round: () => this.#latestRound(),
       execute: async (command) => {
         this.counts.pending++;
+        const since = clock.now();
         try {
-          return (await replicated.execute(command, deadline)).result;
+          const { slot, result } = await replicated.execute(command, deadline);
+          ports.recent?.deed({ kind: 'answered', log, first: slot, count: 1, word: 'chosen', isDeed: true }, since);
+          return result;
         } catch (error) {
           this.counts.failed++;
           throw error;
@@ -274,7 +280,9 @@ export class StoreNode {
       return;
     }
     try {
+      const revision = this.#head?.revision;
       const head = (this.#head = learner.store.view(this.log, readHead));
+      if (slot !== undefined && revision !== undefined) this.#remember(slot, head.revision, head.revision - revision);
       const due = (this.#due = head.due === Infinity ? undefined : (head.due ?? this.view(nextDue)));
       // A timekeeper that has seen nothing counts nothing.
       if (hasVirtualTime !== true) this.#time.see(head, clock.now());
@@ -288,6 +296,10 @@ export class StoreNode {
       if (!(error instanceof SynodError)) throw error;
     }
     this.watches.advance();
+  }
+
+  #remember(first: number, revision: number, revisions: number): void {
+    this.ports.recent?.deed({ kind: 'applied', log: this.log, first, count: 1, revision, revisions, isDeed: true });
   }
 
   /** Slots of the log were learned by a ballot of this proposer. */

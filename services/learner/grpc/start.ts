@@ -430,6 +430,7 @@ class LearnerProcess implements RunningLearner {
         note: (note) => {
           this.#counts.note(note);
           this.#stores.note(note);
+          this.#host.tracer.recent.note(note);
         },
         onTransaction: (slots, ms) => {
           this.#counts.transaction(slots, ms);

@@ -76,6 +76,7 @@ class ProposerProcess implements RunningProposer {
     });
     this.links = this.#makeLinks();
     this.node = this.#makeNode({ proposer: id, incarnation }, quorum, ports);
+    host.tracer.recent.waiting = () => this.node.intake.unanswered();
     this.#exposeGauges(metrics);
   }
 

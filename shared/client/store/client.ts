@@ -56,7 +56,8 @@ export interface Persistence extends CallOptions, Pick<RetryOptions, 'effect'> {
 }
 
 /** Methods that change nothing, however they end. */
-const READS = /\/(Range|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases|AuthStatus|(User|Role)(Get|List))$/;
+const READS =
+  /\/(Range|Changes|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases|AuthStatus|(User|Role)(Get|List))$/;
 
 /** One attempt. `outcome` is that of the attempts before it. */
 type Attempt<T> = (connection: Connection, tuning: CallTuning, outcome: Outcome) => Promise<T>;

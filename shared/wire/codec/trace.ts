@@ -3,7 +3,7 @@ import type { Ballot } from '../../paxos/ballot.ts';
 import type { Phase, Protocol } from '../../paxos/notes.ts';
 import type { Outcome } from '../../base/errors.ts';
 import type { TraceEvent as WireEvent, TraceProposal as WireProposal, TraceVotes } from '../gen/synod/v1/trace.ts';
-import type { TraceServiceFollowRequest } from '../gen/synod/v1/trace_service.ts';
+import type { TraceServiceFollowRequest, TraceStep as WireStep } from '../gen/synod/v1/trace_service.ts';
 import { bytesOf, hexOf, ID_BYTES, logName, need, NOTHING, readBallot, readEnum, refuse, whole } from './fields.ts';
 import { writeBallot } from './fields.ts';
 import { ROLES, writeRole } from './header.ts';
@@ -115,6 +115,9 @@ export type TraceEvent = {
     readonly [F in Needed<K>]: NonNullable<AnyTraceEvent[F]>;
   };
 }[TraceKind];
+
+/** An event of a role's recent past. trace_service.proto explains the fields. */
+export type TraceStep = TraceEvent & { readonly ms: number; readonly revision: number; readonly revisions: number };
 
 const OUTCOMES = [undefined, 'none', 'unknown'] as const;
 
@@ -234,6 +237,12 @@ export function readTraceEvent(wire: WireEvent): TraceEvent | undefined {
   };
   for (const field of NEEDS[kind]) need(event[field], `event.${field} of ${kind}`);
   return event as TraceEvent;
+}
+
+/** As `readTraceEvent`. */
+export function readTraceStep({ event, tookUs, revision, revisions }: WireStep): TraceStep | undefined {
+  const read = readTraceEvent(need(event, 'step.event'));
+  return read && { ...read, ms: tookUs / 1_000, revision, revisions };
 }
 
 /** The first field that an event of this kind always has, and this one lacks. */

@@ -91,6 +91,7 @@ export class StoreServer {
         setImmediate(callback);
       },
       others,
+      recent: host.tracer.recent,
       hasVirtualTime: ports.virtualTime !== undefined,
       version: () => ports.versionOf(STORE_MACHINE),
     });

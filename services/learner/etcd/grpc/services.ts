@@ -1,6 +1,7 @@
 /** All that a store serves by gRPC. */
 import type { ServeOptions } from '../../../../shared/rpc/serve.ts';
 import { authService } from '../auth.ts';
+import { changesService } from '../changes.ts';
 import { clusterService } from '../cluster.ts';
 import type { Listing } from '../cluster.ts';
 import { electionService } from '../election.ts';
@@ -33,6 +34,7 @@ export function storeServing(
       lockService(store),
       electionService(store),
       installService(store),
+      changesService(store),
     ],
     toStatus: storeStatusOf,
     // Locks are waited for as long as their callers wait.

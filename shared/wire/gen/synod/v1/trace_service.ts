@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import type { handleServerStreamingCall, UntypedServiceImplementation } from "@grpc/grpc-js";
+import type { handleServerStreamingCall, handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { Header, Role } from "./common.ts";
 import { TraceEvent, TraceProposal } from "./trace.ts";
 
@@ -47,6 +47,47 @@ export interface TraceServiceFollowResponse {
    * than its budget allows: 1,000 at once, and then 100 per second.
    */
   dropped: number;
+}
+
+export interface TraceServiceRecentRequest {
+  header:
+    | Header
+    | undefined;
+  /** Only steps with a higher `sequence`. It counts only together with the `start` of an earlier response. */
+  after: number;
+  start: number;
+}
+
+export interface TraceServiceRecentResponse {
+  role: Role;
+  id: number;
+  /** Another number after each restart of the role. */
+  start: number;
+  /** As for Follow. */
+  timeUs: number;
+  wallUs: number;
+  /** The oldest first. */
+  steps: TraceStep[];
+  /** The role remembers all steps from this sequence number on, and of the earlier ones those in `lasting`. */
+  first: number;
+  lasting: number[];
+  /** What waits for its answer at a proposer now: for each log one PROPOSED, which has taken as long as its oldest proposal. */
+  waiting: TraceStep[];
+}
+
+/** An event with the time that led up to it. Its `sequence` counts the steps of the role, from 1 on. */
+export interface TraceStep {
+  event:
+    | TraceEvent
+    | undefined;
+  /**
+   * CHOSEN and QUORUM: since the acceptors were asked. VOTED and PROMISED, which are reported once they are durable: the wait for
+   * the disk. ANSWERED: since the proposal came, from `peer` if it was forwarded. A learner reports it for its commands of a store.
+   */
+  tookUs: number;
+  /** For APPLIED in a store: its revision afterwards, and by how much the slot has raised it. */
+  revision: number;
+  revisions: number;
 }
 
 function createBaseTraceServiceFollowRequest(): TraceServiceFollowRequest {
@@ -262,9 +303,304 @@ export const TraceServiceFollowResponse: MessageFns<TraceServiceFollowResponse> 
   },
 };
 
+function createBaseTraceServiceRecentRequest(): TraceServiceRecentRequest {
+  return { header: undefined, after: 0, start: 0 };
+}
+
+export const TraceServiceRecentRequest: MessageFns<TraceServiceRecentRequest> = {
+  encode(message: TraceServiceRecentRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.after !== 0) {
+      writer.uint32(16).uint64(message.after);
+    }
+    if (message.start !== 0) {
+      writer.uint32(24).uint64(message.start);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TraceServiceRecentRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTraceServiceRecentRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.after = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.start = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTraceServiceRecentResponse(): TraceServiceRecentResponse {
+  return { role: 0, id: 0, start: 0, timeUs: 0, wallUs: 0, steps: [], first: 0, lasting: [], waiting: [] };
+}
+
+export const TraceServiceRecentResponse: MessageFns<TraceServiceRecentResponse> = {
+  encode(message: TraceServiceRecentResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.role !== 0) {
+      writer.uint32(8).int32(message.role);
+    }
+    if (message.id !== 0) {
+      writer.uint32(16).uint32(message.id);
+    }
+    if (message.start !== 0) {
+      writer.uint32(24).uint64(message.start);
+    }
+    if (message.timeUs !== 0) {
+      writer.uint32(32).uint64(message.timeUs);
+    }
+    if (message.wallUs !== 0) {
+      writer.uint32(40).uint64(message.wallUs);
+    }
+    for (const v of message.steps) {
+      TraceStep.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.first !== 0) {
+      writer.uint32(56).uint64(message.first);
+    }
+    if (message.lasting.length !== 0) {
+      writer.uint32(66).fork();
+      for (const v of message.lasting) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    for (const v of message.waiting) {
+      TraceStep.encode(v!, writer.uint32(74).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TraceServiceRecentResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTraceServiceRecentResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.role = reader.int32() as any;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.start = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.timeUs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.wallUs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.steps.push(TraceStep.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.first = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag === 64) {
+              message.lasting.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 66) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.lasting.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.waiting.push(TraceStep.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTraceStep(): TraceStep {
+  return { event: undefined, tookUs: 0, revision: 0, revisions: 0 };
+}
+
+export const TraceStep: MessageFns<TraceStep> = {
+  encode(message: TraceStep, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.event !== undefined) {
+      TraceEvent.encode(message.event, writer.uint32(10).fork()).join();
+    }
+    if (message.tookUs !== 0) {
+      writer.uint32(16).uint64(message.tookUs);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(24).uint64(message.revision);
+    }
+    if (message.revisions !== 0) {
+      writer.uint32(32).uint64(message.revisions);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TraceStep {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTraceStep();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.event = TraceEvent.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.tookUs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.revisions = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /**
  * Shows people and tools what happens in a role. Every role serves it. A role never waits for its followers: events that exceed a
- * follower's queue or budget are dropped and counted. Without followers, nothing is recorded.
+ * follower's queue or budget are dropped and counted. Without followers, only the steps of `Recent` are recorded.
  */
 export type TraceServiceService = typeof TraceServiceService;
 export const TraceServiceService = {
@@ -280,11 +616,31 @@ export const TraceServiceService = {
       Buffer.from(TraceServiceFollowResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): TraceServiceFollowResponse => TraceServiceFollowResponse.decode(value),
   },
+  /**
+   * The steps that the role remembers, of users' logs and stores: its last 8,192, and beyond those the last 1,024 of slots that took
+   * 50 ms or more, and the last 1,024 about leaders and refused ballots. A restart drops them all. They hold no values.
+   */
+  recent: {
+    path: "/synod.v1.TraceService/Recent" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: TraceServiceRecentRequest): Buffer =>
+      Buffer.from(TraceServiceRecentRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): TraceServiceRecentRequest => TraceServiceRecentRequest.decode(value),
+    responseSerialize: (value: TraceServiceRecentResponse): Buffer =>
+      Buffer.from(TraceServiceRecentResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): TraceServiceRecentResponse => TraceServiceRecentResponse.decode(value),
+  },
 } as const;
 
 export interface TraceServiceServer extends UntypedServiceImplementation {
   /** Every event from now on, until the caller ends the stream. A role refuses more than 16 followers with RESOURCE_EXHAUSTED. */
   follow: handleServerStreamingCall<TraceServiceFollowRequest, TraceServiceFollowResponse>;
+  /**
+   * The steps that the role remembers, of users' logs and stores: its last 8,192, and beyond those the last 1,024 of slots that took
+   * 50 ms or more, and the last 1,024 about leaders and refused ballots. A restart drops them all. They hold no values.
+   */
+  recent: handleUnaryCall<TraceServiceRecentRequest, TraceServiceRecentResponse>;
 }
 
 function longToNumber(int64: { toString(): string }): number {

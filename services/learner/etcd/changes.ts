@@ -1,0 +1,78 @@
+/** Synod's Changes service: names the keys of revisions, from the history that the store has anyway. */
+import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import type { Head } from '../../../shared/kv/head.ts';
+import type { Access } from '../../../shared/kv/rights.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
+import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { ChangesServiceService } from '../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { Change, ChangesRequest, ChangesResponse } from '../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import { served } from '../../../shared/wire/raw.ts';
+import { History } from './history.ts';
+import type { ServedStore } from './served-store.ts';
+
+/** As changes.proto states them. */
+const CHANGES_MAX = 1_000;
+const REVISIONS_MAX = 10_000;
+const KEY_BYTES_MAX = 1_024;
+/** Rows can be read only upwards, so the newest changes are found in windows of so many revisions. */
+const WINDOW = 16;
+const ONE_KEY = new Uint8Array(0);
+const OPEN_END = Uint8Array.of(0);
+
+export function changesService(store: ServedStore): ServedService {
+  return service(served(ChangesServiceService), {
+    changes: (request, call) =>
+      store.read(call, 'serializable', (rows, head, access) => changesOf({ rows, head, access }, request)),
+  });
+}
+
+interface Reader {
+  readonly rows: ReadableRows;
+  readonly head: Head;
+  readonly access: Access;
+}
+
+function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesResponse> {
+  const { revision, compacted } = reader.head;
+  reader.access.identify();
+  const [limit, part] = [Math.min(request.limit, CHANGES_MAX), textOfBytes(request.keyPart)];
+  const last = Math.min(Number(request.last), revision);
+  const first = Math.max(Number(request.first), compacted, last - REVISIONS_MAX + 1, 1);
+  let found: Change[] = [];
+  for (let upTo = last; upTo >= first && found.length <= limit; upTo -= WINDOW)
+    found = found.concat(yield* within(reader, Math.max(first, upTo - WINDOW + 1), upTo, part));
+  const known = { compacted: BigInt(Math.max(0, compacted)), revision: BigInt(revision) };
+  return { changes: found.slice(0, limit), more: found.length > limit, ...known };
+}
+
+/** The newest first. */
+function* within({ rows, head, access }: Reader, first: number, last: number, part: string): Steps<Change[]> {
+  const changes: Change[] = [];
+  const add = (revision: number, key: Uint8Array, rangeEnd: Uint8Array, deleted: number): void => {
+    // The right comes first, so that not even the time of the answer depends on what a hidden key contains.
+    if (!mayRead(access, key, rangeEnd) || !textOfBytes(key).includes(part)) return;
+    const cut = key.length > KEY_BYTES_MAX;
+    changes.push({ revision: BigInt(revision), key: copyOf(key.subarray(0, KEY_BYTES_MAX)), deleted, cut });
+  };
+  for (let from = first; from <= last;) {
+    const { events, marks, upTo } = new History(rows, { revision: last, markedAt: head.markedAt }, from, CHANGES_MAX);
+    for (const { revision, key, version } of events) add(revision, key, ONE_KEY, Number(version === 0));
+    for (const mark of marks) add(mark.revision, mark.from, mark.below.length > 0 ? mark.below : OPEN_END, mark.count);
+    from = upTo + 1;
+    yield;
+  }
+  return changes.reverse();
+}
+
+function mayRead(access: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean {
+  try {
+    access.read(key, rangeEnd);
+    return true;
+  } catch (error) {
+    if (error instanceof Refusal && error.text === 'permission denied') return false;
+    throw error;
+  }
+}

@@ -1,0 +1,57 @@
+/** Goal: a store names the keys of its revisions. Method: its handler on a log in memory. test/console/proposals.test.ts has the rights. */
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { changesService } from '../../../../services/learner/etcd/changes.ts';
+import { MARK_ABOVE } from '../../../../shared/kv/marks.ts';
+import type { Call } from '../../../../shared/wire/calls.ts';
+import { CompactionRequest, DeleteRangeRequest, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import { ChangesRequest } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import { MemoryCall } from '../../../support/calls.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+import { servedStore, StoreLog } from '../../../support/store-log.ts';
+import type { StoreLearner } from '../../../support/store-log.ts';
+import { utf8 } from '../../../support/store.ts';
+
+let learner: StoreLearner;
+
+beforeEach(async () => {
+  learner = await new StoreLog(new ManualClock()).join(1);
+});
+afterEach(() => learner.node.stop());
+
+const put = (key: string): Promise<unknown> =>
+  learner.node.submit({ request: { $case: 'put', value: PutRequest.create({ key: utf8(key) }) } });
+const remove = (key: string, end = ''): Promise<unknown> =>
+  learner.node.submit({
+    request: { $case: 'deleteRange', value: DeleteRangeRequest.create({ key: utf8(key), rangeEnd: utf8(end) }) },
+  });
+
+async function named(wish: Partial<ChangesRequest>): Promise<string[]> {
+  const handler = changesService(servedStore(learner.node)).handlers['changes'] as (
+    request: object,
+    call: Call,
+  ) => Promise<ChangesResponse>;
+  const { changes, more } = await handler(
+    ChangesRequest.create({ last: 1_000_000n, limit: 3, ...wish }),
+    new MemoryCall(),
+  );
+  const lines = changes.map(({ revision, key, deleted }) => `${revision} ${Buffer.from(key).toString()} ${deleted}`);
+  return more ? [...lines, 'more'] : lines;
+}
+
+test('the newest changes come first, up to the limit, and not those that are compacted', async () => {
+  for (let at = 2; at <= 40; at++) await put(`key-${at}`);
+  await remove('key-2');
+  expect(await named({})).toEqual(['41 key-2 1', '40 key-40 0', '39 key-39 0', 'more']);
+  expect(await named({ first: 5n, last: 6n })).toEqual(['6 key-6 0', '5 key-5 0']);
+  expect(await named({ keyPart: utf8('y-4') })).toEqual(['40 key-40 0', '4 key-4 0']);
+  await learner.node.submit({ request: { $case: 'compaction', value: CompactionRequest.create({ revision: 6n }) } });
+  expect(await named({ last: 6n })).toEqual(['6 key-6 0']);
+});
+
+test('a large deletion is one change', async () => {
+  const count = MARK_ABOVE + 1;
+  await Promise.all(Array.from({ length: count }, (_, at) => put(`k${at}`)));
+  await remove('k', 'l');
+  expect(await named({ first: BigInt(count + 2) })).toEqual([`${count + 2} k0 ${count}`]);
+});
