@@ -2,26 +2,19 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Locator, Page } from 'playwright-core';
 import type { RunningConsole } from '../../services/console/server/console.ts';
 import { startTestCluster } from '../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../services/local/embedded/testing.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { formatProposalId } from '../../shared/client/proposal-id.ts';
+import { StoreClient } from '../../shared/client/store/client.ts';
 import { mergeTraces } from '../../shared/client/trace.ts';
 import { parseEndpoints } from '../../shared/ops/endpoints.ts';
 import { jsonLine } from '../../shared/ops/trace/recording.ts';
+import { AuthService, AuthUserAddRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually, scratch } from '../support/cluster.ts';
-import {
-  barriersOf,
-  HANGS_MS,
-  isTimeout,
-  launchBrowser,
-  noteRepeat,
-  openTab,
-  patiently,
-  testConsole,
-} from './browser.ts';
+import { barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
 
 const PATIENT = { timeoutMs: HANGS_MS };
 const { path: folder, remove } = scratch();
@@ -57,96 +50,106 @@ afterAll(async () => {
   remove();
 });
 
-/** Opens the view, and waits until no event can be missed. */
-async function show(query: string, { url = served.url, timeout = HANGS_MS } = {}): Promise<void> {
+async function show(query: string, url = served.url): Promise<void> {
   await page.mouse.move(0, 0);
-  await page.goto(`${url}#/proposals?${query}`, { timeout });
-  await page.locator('[aria-busy="false"]').waitFor({ timeout });
-  await page.getByText('Following 7 of 7 members').waitFor({ timeout });
-}
-
-/**
- * A stall of this process can move a leader, drop events, or fill the list of notices, and the view then rightly shows something else. So a
- * scene that waits in vain is played again, in a new log and with more patience.
- */
-async function scene(name: string, play: (log: string, wait: { timeout: number }) => Promise<void>): Promise<void> {
-  for (const timeout of [10_000, 20_000, 40_000, 80_000]) {
-    try {
-      await play(`${name}-${timeout}`, { timeout });
-      return;
-    } catch (error) {
-      if (!isTimeout(error)) throw error;
-      noteRepeat(error);
-      await cluster.restart();
-    }
-  }
-  await play(name, { timeout: 160_000 });
+  await page.goto(`${url}#/proposals?${query}`);
+  await page.locator('[aria-busy="false"]').waitFor();
 }
 
 function rowsOf(shown: Page): Promise<string[]> {
   return shown.locator('[aria-busy="false"] .proposals-list tbody a').allTextContents();
 }
 
-test('a write from before the view was opened is found by its id, and a button proposes a test value', async () => {
-  const { id, slot } = await client.propose('early', 'unseen');
-  const fresh = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
-  try {
-    ({ page, troubles } = await openTab(browser, `${fresh.url}#/nowhere`));
-    await show('log=console-test', fresh);
-    await page.getByText('No proposal that the console holds matches.').waitFor();
-    await scene('early', async (_, wait) => {
-      const there = { url: fresh.url, ...wait };
-      await show('', there);
-      await page.getByRole('button', { name: 'Propose a test value' }).first().click(wait);
-      await show('log=console-test', there);
-      const row = page.getByRole('row', { name: /console-test #\d+ “hello from the console”.*chosen/ });
-      await row.first().waitFor(wait);
-      await show(`id=${formatProposalId(id)}`, there);
-      await page
-        .getByRole('row', { name: new RegExp(`early #${slot} .*chosen`) })
-        .first()
-        .waitFor(wait);
-    });
-  } finally {
-    await fresh.close();
+function row(name: string | RegExp): Locator {
+  return page.getByRole('row', { name }).first();
+}
+
+async function find(words: string): Promise<void> {
+  await page.getByRole('searchbox').fill(words);
+  await page.getByRole('searchbox').press('Enter');
+}
+
+async function onlyRow(name: string): Promise<void> {
+  await eventually(
+    `only the row ${name}`,
+    async () => (await rowsOf(page)).length === 1 && (await row(name).count()) === 1,
+  );
+}
+
+function setHidden(isHidden: boolean): Promise<unknown> {
+  return page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true });
+    document.dispatchEvent(new Event('visibilitychange'))`);
+}
+
+test('writes from before the view was opened, and while its tab was hidden, are named and found; leases are folded away', async () => {
+  const { revision } = await client.store.put('<b>findme</b>', 'swordfish');
+  await (await client.lease()).release();
+  await client.store.put('other', 'swordfish');
+  await show('');
+  const put = `put <b>findme</b> rev. ${revision}`;
+  await row(put).waitFor();
+  await page.getByText(/such as renewals of leases, are folded away: \d+/).waitFor();
+  expect(await row('changes no key').count()).toBe(0);
+
+  const given = page.waitForEvent('requestfailed');
+  await setHidden(true);
+  await given;
+  await client.store.delete('other');
+  await setHidden(false);
+  await row(`delete other rev. ${revision + 2}`).waitFor();
+  expect(await page.content()).not.toContain('swordfish');
+  expect(await barriersOf(page)).toEqual([]);
+
+  const slot = /#\d+/.exec(await row(put).innerText())?.[0] ?? '';
+  for (const words of ['findme<', `rev ${revision}`, slot]) {
+    await find('no such key');
+    await page.getByText('No recent proposal matches.').waitFor();
+    await find(words);
+    await onlyRow(put);
   }
 });
 
-test('the page of a proposal has its slot, its id, and the steps of every member', async () => {
-  await scene('orders', async (log, wait) => {
-    await show(`log=${log}`, wait);
-    await client.propose(log, 'finds a leader');
-    const { id, slot } = await client.propose(log, '<b>pear</b>');
-    await show(`log=${log}&id=%23${slot}`, wait);
-    const row = page.getByRole('row', { name: /“<b>pear<\/b>”/ }).first();
-    await row.waitFor(wait);
-    await row.getByRole('link').click(wait);
-    await page.getByText(formatProposalId(id)).first().waitFor(wait);
-    const sentence = `in slot ${slot} of log ${log} with 3 votes, applied by 2 learners, and answered`;
-    await page.getByText(sentence).first().waitFor(wait);
-    for (const step of ['propose takes it', 'acceptor 3 vote votes', 'chosen has a quorum', 'learner 2 applied'])
-      await page.getByRole('row', { name: step }).first().waitFor(wait);
-    await page.getByRole('button', { name: 'Next step' }).click(wait);
-    await page.getByRole('status').getByText('takes it from a client').waitFor(wait);
-  });
+test('a revision in Store leads to its promises, votes and syncs, or to why they are not known', async () => {
+  await client.store.put('linked', 'pear');
+  await page.goto(`${served.url}#/store?key=linked`);
+  await page.getByRole('link', { name: 'how it was chosen' }).click();
+  await page.getByText('of the store with 3 votes, applied by 2 learners, and answered').first().waitFor();
+  await page
+    .getByText(/promised ballot|promises not to vote/)
+    .first()
+    .waitFor();
+  for (const step of ['acceptor 3 vote votes', 'acceptor 3 fsync', 'chosen has a quorum', 'learner 2 applied'])
+    await row(step).waitFor();
+  await page.getByRole('button', { name: 'Next step' }).click();
+  await page.getByRole('status').getByText('takes it from a client').waitFor();
   expect(await barriersOf(page)).toEqual([]);
+  await page.getByRole('link', { name: 'linked', exact: true }).click();
+  await page.getByText('pear', { exact: true }).waitFor();
+  await page.goto(`${served.url}#/proposals?rev=1`);
+  await page.getByText('The way of revision 1 is not known').waitFor();
 });
 
-test('a write to the store shows, and its value does not', async () => {
-  await show('log=synod.machine.store.1');
-  await scene('store', async (key, wait) => {
-    await client.store.put(key, 'swordfish');
-    const row = page.getByRole('row', { name: /the store #\d+ a command.*chosen/ });
-    await row.first().waitFor(wait);
-  });
-  await page.getByRole('link', { name: 'Details' }).waitFor();
-  expect(await page.content()).not.toContain('swordfish');
+test('a value of a log shows as text and is found by its id, and a paused view has a link', async () => {
+  const { id, slot } = await client.propose('orders', '<b>pear</b>');
+  await show(`find=${formatProposalId(id)}`);
+  await onlyRow(`orders #${slot} “<b>pear</b>”`);
+  await show('log=orders');
+  await page.getByRole('button', { name: 'Pause' }).click();
+  await page.getByRole('button', { name: 'Go live' }).waitFor();
+  const link = page.url();
+  await show('');
+  await page.getByRole('button', { name: 'Propose a test value' }).click();
+  await row(/console-test #\d+ “hello from the console”.*chosen/).waitFor();
+  await client.propose('orders', 'plum');
+  await row('“plum”').waitFor();
+  const other = await openTab(browser, link, { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
+  await eventually('the paused rows', async () => (await rowsOf(other.page))[0] === `orders #${slot}`);
+  expect([...(await barriersOf(other.page)), ...other.troubles]).toEqual([]);
 });
 
 test('rows stand still while one has the focus, also after the pointer has left, but not for another filter', async () => {
   await show('log=held');
   const { slot: before } = await client.propose('held', 'pear');
-  // If the leader moves, a slot has two rows: one overtaken, one chosen.
   const link = page.getByRole('link', { name: `held #${before}`, exact: true }).first();
   await link.waitFor();
   await link.focus();
@@ -166,30 +169,6 @@ test('rows stand still while one has the focus, also after the pointer has left,
     .focus();
   await show('log=marker');
   await eventually('the rows of the other log', async () => (await rowsOf(page))[0]?.startsWith('marker'));
-});
-
-test('the link of a paused view shows the same rows later, and one of another run says that they are gone', async () => {
-  await show('log=paused');
-  const rowOf = async (value: string): Promise<string> => {
-    const name = `paused #${(await client.propose('paused', value)).slot}`;
-    await eventually(`the row ${name}`, async () => (await rowsOf(page)).includes(name));
-    return name;
-  };
-  const before = await rowOf('pear');
-  await page.getByRole('button', { name: 'Pause' }).click();
-  await page.getByRole('button', { name: 'Go live' }).waitFor();
-  const link = page.url();
-  await page.getByRole('button', { name: 'Go live' }).click();
-  const after = await rowOf('plum');
-  expect(await barriersOf(page)).toEqual([]);
-
-  const other = await openTab(browser, link, { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
-  await eventually('the paused rows', async () => (await rowsOf(other.page)).includes(before));
-  expect(await rowsOf(other.page)).not.toContain(after);
-  expect(await barriersOf(other.page)).toEqual([]);
-  await other.page.goto(`${served.url}#/proposals?at=other-1`);
-  await other.page.getByText('The console no longer holds this.').waitFor();
-  expect(other.troubles).toEqual([]);
 });
 
 test('a recording shows its proposals one after the other', async () => {
@@ -222,41 +201,58 @@ test('a recording shows its proposals one after the other', async () => {
   }
 });
 
-test('a killed leader, its successor and its return are told', async () => {
-  await scene('led', async (log, wait) => {
-    await show(`log=${log}`, wait);
-    await client.propose(log, 'before');
-    const killed = await cluster.killLeader(log, PATIENT);
-    const [id, other] = killed === 'proposer-1' ? [1, 2] : [2, 1];
-    await page.getByText(`The console cannot follow proposer ${id}`).first().waitFor(wait);
-    await page.getByText('Following 6 of 7 members').waitFor(wait);
-    await client.propose(log, 'after');
-    await page.getByText(`Proposer ${other} leads log ${log} now.`).first().waitFor(wait);
-    await cluster.restart(killed);
-    await page.getByText(`Proposer ${id} is back.`).first().waitFor(wait);
-  });
+test('a write without a quorum waits; after a change of leader no row does, and it is among the slowest', async () => {
+  await client.propose('led', 'before');
+  await show('log=led');
+  await cluster.kill('acceptor-2', 'acceptor-3');
+  const proposing = client.propose('led', 'stuck');
+  proposing.catch(() => undefined);
+  await row(/waiting/).waitFor();
+  await cluster.restart('acceptor-2');
+  await proposing;
+  await page.getByRole('link', { name: 'Slowest first' }).click();
+  await row(/“stuck” (the|messages) .*: [\d.]+ m?s .*chosen/).waitFor();
+
+  await show('log=led');
+  const killed = await cluster.killLeader('led', PATIENT);
+  const slots = await Promise.all(['a', 'b', 'c'].map(async (value) => (await client.propose('led', value)).slot));
+  await page.getByText(`no answer from ${killed.replace('-', ' ')}`).waitFor();
+  await page
+    .getByText(`Proposer ${killed === 'proposer-1' ? 2 : 1} leads log led now.`)
+    .first()
+    .waitFor();
+  await row(new RegExp(`led #(\\d+–)?${Math.max(...slots)} .*chosen`)).waitFor();
+  await eventually('no row waits', async () => (await row(/waiting/).count()) === 0);
 });
 
-test('a proposal without a quorum waits, and is chosen when there is one again', async () => {
-  await scene('stuck', async (log, wait) => {
-    await show(`log=${log}`, wait);
-    await client.propose(log, 'before');
-    await page
-      .getByRole('row', { name: /chosen/ })
-      .first()
-      .waitFor(wait);
-    await cluster.kill('acceptor-2', 'acceptor-3');
-    const proposing = client.propose(log, 'stuck');
-    proposing.catch(() => undefined);
-    await page
-      .getByRole('row', { name: /waiting/ })
-      .first()
-      .waitFor(wait);
-    await cluster.restart('acceptor-2');
-    const { slot } = await proposing;
-    await page
-      .getByRole('row', { name: new RegExp(`${log} #${slot} .*chosen`) })
-      .first()
-      .waitFor(wait);
-  });
+// Last, because it leaves the login on.
+test('a key is named only to a user who may read it, in rows and through search', async () => {
+  const { revision } = await client.store.put('secret/plan', 'x');
+  await client.store.put('open/plan', 'x');
+  const admin = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, ...PATIENT });
+  const perm = { permType: 0, key: Buffer.from('open/'), rangeEnd: Buffer.from('open0') } as const;
+  for (const name of ['root', 'ann']) {
+    await admin.call(AuthService.userAdd, AuthUserAddRequest.create({ name, password: 'pw' }));
+    await admin.call(AuthService.roleAdd, { name });
+    await admin.call(AuthService.userGrantRole, { user: name, role: name });
+  }
+  await admin.call(AuthService.roleGrantPermission, { name: 'ann', perm });
+  await admin.call(AuthService.authEnable, {});
+  admin.close();
+  const ann = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints, SYNOD_USER: 'ann', SYNOD_PASSWORD: 'pw' });
+  try {
+    await show('');
+    await page.getByText('The keys of the store cannot be named: the store has users').waitFor();
+    expect(await page.content()).not.toContain('/plan');
+    ({ page, troubles } = await openTab(browser, `${ann.url}#/proposals`));
+    await row('put open/plan').waitFor();
+    await row(`rev. ${revision}: no right to read`).waitFor();
+    expect(await page.content()).not.toContain('secret/');
+    await find('/plan');
+    await onlyRow('put open/plan');
+    await find('secret');
+    await page.getByText('No recent proposal matches.').waitFor();
+  } finally {
+    await ann.close();
+  }
 });

@@ -2,45 +2,36 @@
  * Keeps the console open in a real browser, and prints what that costs.
  *
  *   node deploy/local/run.mjs test/console/watch.js --minutes 60                  "Proposals", on real processes under a light load
- *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --events 1000     the same with so many events a second
+ *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --rate 1000       the same with so many proposals a second
  *   node deploy/local/run.mjs test/console/watch.js --kills 20                    how soon "Overview" reports a killed leader
  *
- * It fails if the page has errors or stands still for a minute, or if the last minute takes more memory than minute 10: see GROWTH_MAX.
+ * It fails if the page has errors or stands still for a minute, or if the last minute takes more memory than minute 20: see GROWTH_MAX.
  *
- * The members of a small cluster do not report 1,000 events a second to one follower. With --events, stand-ins therefore serve
- * TraceService, and repeat the events of one real proposal with new slots and times. The console follows them like any member.
- * The console's server runs in this process, so "server" includes the client or the stand-ins, and what drives the browser.
+ * The console's server runs in this process, so "server" includes the client, and what drives the browser.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { parseArgs, promisify } from 'node:util';
+import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { Server, ServerCredentials } from '@grpc/grpc-js';
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { Page } from 'playwright-core';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
-import { memberShort, mergeTraces } from '../../shared/client/trace.ts';
-import type { Traced } from '../../shared/client/trace.ts';
-import { writeRole } from '../../shared/wire/codec/header.ts';
-import { writeTraceEvent } from '../../shared/wire/codec/trace.ts';
-import { TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_service.ts';
-import type { TraceServiceFollowResponse } from '../../shared/wire/gen/synod/v1/trace_service.ts';
 import { scratch } from '../support/cluster.ts';
 import { launchBrowser, openTab, testConsole } from './browser.ts';
 import { timeKills } from './kills.ts';
 
 const ROLES = ['proposer', 'acceptor', 'learner'] as const;
 const LOG = 'watched';
-/** Between two proposals of the light load, and between two messages of a stand-in. Milliseconds. */
-const PROPOSE_MS = 125;
-const SEND_MS = 20;
-/** Under the light load, the server's 2,000 rows are full after about five minutes. */
-const WARM_MINUTES = 10;
+/** Proposals a second of the light load. */
+const LIGHT = 8;
+/** Limit for the bursts of a second in which they are made. */
+const BURSTS_MAX = 100;
+/** Under the light load, what the acceptors remember is full after about 17 minutes. */
+const WARM_MINUTES = 20;
 /** After that. In the rest of an hour, 10 MiB are 500 bytes for each proposal. */
 const GROWTH_MAX = { 'page MiB': 2, 'server MiB': 10, 'DOM nodes': 1_000 } as const;
 type Sizes = Readonly<Record<keyof typeof GROWTH_MAX, number>>;
@@ -67,14 +58,14 @@ interface Load {
 }
 
 const { values } = parseArgs({
-  options: { minutes: { type: 'string', default: '1' }, events: { type: 'string' }, kills: { type: 'string' } },
+  options: { minutes: { type: 'string', default: '1' }, rate: { type: 'string' }, kills: { type: 'string' } },
 });
 const minutes = Number(values.minutes);
-const eventsASecond = values.events === undefined ? undefined : Number(values.events);
+const rate = values.rate === undefined ? undefined : Number(values.rate);
 const kills = values.kills === undefined ? undefined : Number(values.kills);
-if (![minutes, eventsASecond ?? 1, kills ?? 1].every((each) => each > 0))
-  throw new Error('--minutes, --events and --kills take numbers above 0');
-if (kills !== undefined && eventsASecond !== undefined) throw new Error('give --events or --kills, not both');
+if (![minutes, rate ?? 1, kills ?? 1].every((each) => each > 0))
+  throw new Error('--minutes, --rate and --kills take numbers above 0');
+if (kills !== undefined && rate !== undefined) throw new Error('give --rate or --kills, not both');
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 const stop = new AbortController();
@@ -89,10 +80,7 @@ try {
   const client = connect({ proposers: cluster.addresses('proposer'), learners: [], timeoutMs: 30_000 });
   undo.push(() => client.close());
   await client.propose(LOG, 'the first');
-  const load =
-    eventsASecond === undefined
-      ? lightLoad(cluster, client)
-      : await standIns(await oneProposal(cluster, client), eventsASecond);
+  const load = loadOf(cluster, client, rate ?? LIGHT);
   const page = fileURLToPath(new URL('../../services/console/static', import.meta.url));
   const served = await testConsole({ SYNOD_ENDPOINTS: load.endpoints }, { page });
   undo.push(() => served.close());
@@ -111,78 +99,21 @@ function pause(ms: number): Promise<void> {
   return sleep(ms, undefined, { signal: stop.signal }).catch(() => undefined);
 }
 
-function lightLoad(cluster: Cluster, client: SynodClient): Load {
+function loadOf(cluster: Cluster, client: SynodClient, aSecond: number): Load {
+  const burst = Math.ceil(aSecond / BURSTS_MAX);
   const places = ROLES.flatMap((role) => cluster.addresses(role).map((address) => `${role}=${address}`));
   const load = { endpoints: places.join(','), unit: 'proposals/s', sent: 0 };
   void (async () => {
     while (!stop.signal.aborted) {
-      await client.propose(LOG, `value ${load.sent}`).then(
-        () => load.sent++,
-        (error: unknown) => stop.signal.aborted || process.stderr.write(`${String(error)}\n`),
+      const proposals = Array.from({ length: burst }, () =>
+        client.propose(LOG, `value ${load.sent}`).then(
+          () => load.sent++,
+          (error: unknown) => stop.signal.aborted || process.stderr.write(`${String(error)}\n`),
+        ),
       );
-      await pause(PROPOSE_MS);
+      await Promise.all([...proposals, pause((1_000 * burst) / aSecond)]);
     }
   })();
-  return load;
-}
-
-/** The events of one proposal. The cluster is stopped afterwards, so that it takes no time from the browser. */
-async function oneProposal(cluster: Cluster, client: SynodClient): Promise<Traced[]> {
-  const over = new AbortController();
-  const addresses = ROLES.flatMap((role) => cluster.addresses(role));
-  const merged = mergeTraces(addresses, { log: LOG, values: true, signal: over.signal });
-  await merged.ready;
-  await client.propose(LOG, 'again and again');
-  setTimeout(() => over.abort(), 500);
-  const events: Traced[] = [];
-  for await (const event of merged) events.push(event);
-  await cluster.stop();
-  return events;
-}
-
-async function standIns(events: readonly Traced[], aSecond: number): Promise<Load> {
-  const members = [...new Map(events.map(({ member }) => [memberShort(member), member]))].sort();
-  const streams = new Map<string, ServerWritableStream<unknown, TraceServiceFollowResponse>>();
-  const places: string[] = [];
-  const answer = (at: number, wire: TraceServiceFollowResponse['events']): TraceServiceFollowResponse => {
-    const { role, id } = (members[at] as (typeof members)[number])[1];
-    return { role: writeRole(role), id, timeUs: 0, wallUs: 0, events: wire, dropped: 0 };
-  };
-  for (const [at, [name, { role }]] of members.entries()) {
-    const server = new Server();
-    undo.push(() => server.forceShutdown());
-    server.addService(TraceServiceService, {
-      follow: (stream: ServerWritableStream<unknown, TraceServiceFollowResponse>) => {
-        streams.set(name, stream);
-        stream.write(answer(at, []));
-      },
-    });
-    const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
-    places.push(`${role}=127.0.0.1:${port}`);
-  }
-  const load = { endpoints: places.join(','), unit: 'events/s', sent: 0 };
-  const [startMs, endMs] = [performance.now(), Math.max(...events.map(({ wallMs }) => wallMs))];
-  const repeat = (nth: number, nowMs: number, event: Traced): Traced => ({
-    ...event,
-    atMs: nowMs - (endMs - event.wallMs),
-    sequence: nth * events.length + event.sequence,
-    ...(event.first === undefined ? {} : { first: event.first + nth }),
-  });
-  const timer = setInterval(() => {
-    for (; load.sent < ((performance.now() - startMs) * aSecond) / 1_000; load.sent += events.length) {
-      const [nth, nowMs] = [load.sent / events.length, Date.now()];
-      for (const [at, [name]] of members.entries()) {
-        const own = events.filter(({ member }) => memberShort(member) === name);
-        streams.get(name)?.write(
-          answer(
-            at,
-            own.map((event) => writeTraceEvent(repeat(nth, nowMs, event))),
-          ),
-        );
-      }
-    }
-  }, SEND_MS);
-  undo.push(() => clearInterval(timer));
   return load;
 }
 
@@ -197,7 +128,7 @@ async function watch(page: Page, load: Load): Promise<void> {
   const counted = (): Promise<{ frames: number; late: number }> => page.evaluate('({ ...globalThis.counted })');
   const print = (cells: readonly string[]): unknown =>
     process.stdout.write(`${cells.map((cell) => cell.padStart(13)).join('')}\n`);
-  const isCounted = eventsASecond !== undefined;
+  const isCounted = rate !== undefined;
   const framesHead = isCounted ? ['frames/s', 'late frames', 'script ms/fr', 'all ms/fr'] : [];
   print(['minute', ...SIZES, 'newest slot', load.unit, ...framesHead]);
   if (isCounted) await page.evaluate(COUNT_FRAMES);

@@ -1,6 +1,6 @@
 import type { Act, Feed, Health, Nothing, Role, Text } from './protocol.ts';
 
-/** `unknown`: its client was told so, or the console did not see its end. */
+/** `unknown`: its client was told so. */
 export const OUTCOMES = ['chosen', 'waiting', 'refused', 'unknown'] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
@@ -8,18 +8,30 @@ export interface Filter {
   readonly log?: string | undefined;
   /** `acceptor` or `acceptor-2`: only proposals in which it took part, and only its lanes. */
   readonly role?: string | undefined;
-  /** `CLIENT:SESSION:SEQUENCE`, or at least 4 digits of a client; or a slot, as `#17`. */
-  readonly id?: string | undefined;
+  /** A part of a key, a revision, a slot, or the id of a proposal. `rev 17` is only a revision, and `#17` only a slot. */
+  readonly find?: string | undefined;
   readonly outcome?: Outcome | undefined;
-  /** Only those that took at least so many milliseconds. */
-  readonly slow?: number | undefined;
+  /** The slowest first, instead of the newest. */
+  readonly slowest?: boolean | undefined;
+  /** Also the commands of stores that changed no key. */
+  readonly all?: boolean | undefined;
   /** The key of the newest row to show. Default: live, and in a recording its end. */
   readonly at?: string | undefined;
 }
 
-/** One proposal, or those that a leader sent together. */
+/** A change of a key that the console's user may read. */
+export interface Write {
+  readonly revision: number;
+  /** As in the view "Store". */
+  readonly key: string;
+  /** The key is longer. */
+  readonly isCut: boolean;
+  /** 0: a put. More than 1: so many keys from this one on. */
+  readonly deleted: number;
+}
+
+/** One slot, those that a leader sent together, a refusal, or what waits at a proposer. */
 export interface Row {
-  /** Names it for as long as this server runs. */
   readonly key: string;
   /** Milliseconds since 1970. */
   readonly atMs: number;
@@ -27,17 +39,26 @@ export interface Row {
   readonly logName: Text;
   /** `17` or `17–20`; empty without a slot. */
   readonly slots: string;
-  /** What was proposed: the beginning of the value, or how many proposals. */
+  /** What was proposed: the beginning of the value, how many proposals, or which revisions. */
   readonly what: Text;
+  /** In a store: its name, and the changes, the newest first. */
+  readonly writes: { readonly store: string; readonly list: readonly Write[]; readonly hasMore: boolean } | undefined;
   readonly outcome: Outcome;
   readonly health: Health;
   readonly verdict: Text;
   /** From its arrival to its answer, on one member's clock. */
   readonly tookMs: number | undefined;
+  /** The step that took most of that time. */
+  readonly cause: Text | undefined;
   /** The steps of each role, in milliseconds since the first step. */
   readonly strip: Readonly<Record<Role, readonly number[]>>;
-  /** Steps may be missing, because events were dropped. */
+  /** Its votes, or the leader's steps, are not known. */
   readonly isPartial: boolean;
+}
+
+/** Stands between rows, for slots whose steps are not known. */
+export interface Gap {
+  readonly gap: Text;
 }
 
 export interface Lane {
@@ -53,14 +74,14 @@ export interface Step {
   readonly name: Text;
   /** What happened, without who did it. */
   readonly told: Text;
-  /** `arrival`: an answer arrives; `goal`: chosen, applied, answered; `trouble`: a refusal or a collision. */
-  readonly shape: 'step' | 'arrival' | 'disk' | 'goal' | 'trouble';
+  /** `goal`: chosen, applied, answered; `trouble`: a refusal or a collision. */
+  readonly shape: 'step' | 'disk' | 'goal' | 'trouble';
   /** Milliseconds since the first step. */
   readonly ms: number;
   /** Milliseconds since the step before in its lane. */
   readonly afterMs: number | undefined;
-  /** Index of the step that sent this message. Always an earlier one. */
-  readonly from: number | undefined;
+  /** Indexes of the steps that sent it a message. Always earlier ones. */
+  readonly from: readonly number[];
 }
 
 export interface Proposal {
@@ -71,11 +92,10 @@ export interface Proposal {
   readonly caveats: readonly Text[];
   readonly lanes: readonly Lane[];
   readonly steps: readonly Step[];
-  /** The ids that the proposers' records name. */
-  readonly ids: readonly string[];
+  readonly id: string | undefined;
 }
 
-/** A change of leader, a reject, a collision, or a member that came or went. */
+/** A change of leader, a reject, a collision, or a pause. */
 export interface Notice {
   readonly key: string;
   readonly atMs: number;
@@ -85,8 +105,12 @@ export interface Notice {
 }
 
 export interface Listing {
-  /** The newest first. */
-  readonly rows: readonly Row[];
+  /** The newest first, or the slowest. */
+  readonly rows: readonly (Row | Gap)[];
+  /** Commands of stores that are left out, because they changed no key. */
+  readonly folded: number;
+  /** Why keys are not named. */
+  readonly troubles: readonly Text[];
   /** Earlier rows that match, too. */
   readonly more: number;
   /** The first row when paused; live, a recent one; at the end of a recording, the last that was chosen. */
@@ -102,10 +126,13 @@ export interface Listing {
   readonly empty: { readonly isIdle: boolean; readonly told: Text } | undefined;
 }
 
+/** The key of a row, or a revision of a store. */
+export type Which = { readonly key: string } | { readonly store: string; readonly revision: number };
+
 export interface ProposalsApi {
   readonly 'proposals.list': Feed<Filter, Listing>;
-  /** `gone`: why the server does not hold it. */
-  readonly 'proposals.one': Feed<{ readonly key: string }, Proposal | { readonly gone: Text }>;
+  /** `gone`: why it is not known. */
+  readonly 'proposals.one': Feed<Which, Proposal | { readonly gone: Text }>;
   /** Proposes a value in the log `console-test`. */
   readonly 'proposals.test': Act<Nothing, { readonly log: string; readonly slot: number }>;
 }

@@ -29,8 +29,6 @@ export function slotsText(first: number | undefined, count: number): string {
 interface Words<E extends Traced> {
   /** Default: other. */
   readonly part?: Part;
-  /** Absent: the console does not draw it. */
-  readonly step?: StepKind;
   /** Without who and when. `b` is its ballot, and `slots` are its slots. */
   readonly brief: (event: E, b: string, slots: string) => string;
 }
@@ -38,7 +36,6 @@ interface Words<E extends Traced> {
 /** Of what happens inside a member. */
 const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Traced & { kind: K }> } = {
   proposed: {
-    step: 'propose',
     brief: ({ word, count, proposal }) => {
       if (word === 'session') return 'opens a session';
       if (word === 'fast') return `takes a FAST proposal${idText(proposal)}`;
@@ -46,7 +43,6 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
     },
   },
   answered: {
-    step: 'answered',
     brief: ({ word, why }, _, slots) =>
       word === 'refused' ? `answers: ${why}` : `answers: chosen in ${slots}${why === '' ? '' : `, path ${why}`}`,
   },
@@ -56,7 +52,6 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
   },
   leader: {
     part: 'phase 1',
-    step: 'leads',
     brief: ({ word, why }, b) => (word === 'taken' ? `leads with ${b}` : `${word} its lead of ${b}: ${why}`),
   },
   quorum: {
@@ -67,11 +62,10 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
   },
   chosen: {
     part: 'phase 2',
-    step: 'chosen',
     brief: ({ word }, b, slots) => `${slots} chosen at ${b}${word === 'recovered' ? ': recovered' : ''}`,
   },
-  'no-op': { part: 'phase 2', step: 'no-op', brief: (_, __, slots) => `fills ${slots} with no-ops` },
-  reproposed: { part: 'phase 2', step: 'again', brief: (_, __, slots) => `proposes what it found in ${slots} again` },
+  'no-op': { part: 'phase 2', brief: (_, __, slots) => `fills ${slots} with no-ops` },
+  reproposed: { part: 'phase 2', brief: (_, __, slots) => `proposes what it found in ${slots} again` },
   unfound: { part: 'phase 2', brief: (_, __, slots) => `found no value in ${slots}, and sends nothing there` },
   promised: { part: 'phase 1', brief: (_, b) => `promised ${b}` },
   voted: { part: 'phase 2', brief: (event, b, slots) => `voted for ${whoseText(event)}${slots} at ${b}` },
@@ -80,10 +74,10 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
     brief: (event, b) =>
       `refused ${event.peer === undefined ? '' : `${memberShort(event.peer)} at `}${b}: ${reasonText(event)}`,
   },
-  synced: { part: 'phase 2', step: 'fsync', brief: ({ first }) => `journal durable up to ${first}` },
+  synced: { part: 'phase 2', brief: ({ first }) => `journal durable up to ${first}` },
   trimmed: { part: 'learning', brief: ({ first }) => `dropped its votes below slot ${first}` },
-  learned: { part: 'learning', step: 'learned', brief: (_, __, slots) => `learned ${slots}` },
-  applied: { part: 'learning', step: 'applied', brief: (_, __, slots) => `applied ${slots}` },
+  learned: { part: 'learning', brief: (_, __, slots) => `learned ${slots}` },
+  applied: { part: 'learning', brief: (_, __, slots) => `applied ${slots}` },
   gap: {
     part: 'learning',
     brief: ({ word }, _, slots) => `misses ${slots} and asks ${word === 'finish' ? 'a proposer to finish them' : word}`,
@@ -96,12 +90,10 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
   closed: { part: 'phase 1', brief: ({ why }, b) => `ends ${b}: ${why}` },
   collision: {
     part: 'refusal',
-    step: 'collision',
     brief: (_, b, slots) => `sees a collision in ${slots}: no value can get a fast quorum at ${b}`,
   },
   recovering: {
     part: 'phase 2',
-    step: 'recover',
     brief: ({ ballot }, b, slots) =>
       `recovers ${slots}: votes at ${shortBallot({ ...ballot, kind: FAST })} count as promises of ${b}`,
   },
@@ -112,21 +104,19 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
 
 /** Of what is sent and received. */
 const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
-  ask: { part: 'phase 1', step: 'ask', brief: (_, b) => `would you promise ${b}?` },
-  'would-promise': { part: 'phase 1', step: 'willing', brief: (_, b) => `would promise ${b}` },
-  prepare: { part: 'phase 1', step: 'prepare', brief: (_, b) => `prepare ${b}` },
-  promise: { part: 'phase 1', step: 'promise', brief: ({ votes }, b) => `promise ${b}${votesText(votes)}` },
+  ask: { part: 'phase 1', brief: (_, b) => `would you promise ${b}?` },
+  'would-promise': { part: 'phase 1', brief: (_, b) => `would promise ${b}` },
+  prepare: { part: 'phase 1', brief: (_, b) => `prepare ${b}` },
+  promise: { part: 'phase 1', brief: ({ votes }, b) => `promise ${b}${votesText(votes)}` },
   reject: {
     part: 'refusal',
-    step: 'reject',
     brief: (event, b, slots) => `reject ${b}${slots === '' ? '' : ` ${slots}`}: ${reasonText(event)}`,
   },
-  accept: { part: 'phase 2', step: 'accept', brief: (event, b, slots) => `accept ${b} ${slots}${valuesText(event)}` },
-  accepted: { part: 'phase 2', step: 'vote', brief: (event, b, slots) => `accepted ${b} ${slots}${valuesText(event)}` },
-  votes: { part: 'learning', step: 'vote', brief: (event, b, slots) => `votes ${b} ${slots}${valuesText(event)}` },
-  forward: { step: 'forward', brief: ({ number }) => `forward #${number}` },
+  accept: { part: 'phase 2', brief: (event, b, slots) => `accept ${b} ${slots}${valuesText(event)}` },
+  accepted: { part: 'phase 2', brief: (event, b, slots) => `accepted ${b} ${slots}${valuesText(event)}` },
+  votes: { part: 'learning', brief: (event, b, slots) => `votes ${b} ${slots}${valuesText(event)}` },
+  forward: { brief: ({ number }) => `forward #${number}` },
   forwarded: {
-    step: 'answered',
     brief: ({ number, word, why }, _, slots) => `answer #${number}: ${word === 'chosen' ? slots : why}`,
   },
   'take-over': { brief: () => 'take the log over' },
@@ -140,15 +130,13 @@ const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
   opened: { part: 'phase 1', brief: (_, b) => `opened ${b}` },
 };
 
-/** `deed`: what the member does; of a message, its sender. `at` is the event's ballot. */
+/** `deed`: what the member does. `at` is the event's ballot. */
 const STEPS = {
   propose: { name: text('propose', '提议'), deed: () => text('takes it from a client', '从客户端收到提案') },
-  forward: { name: text('forward', '转发'), deed: () => text('passes it to the leader', '把它转发给领导者') },
-  ask: {
-    name: text('ask', '询问'),
-    deed: (at) => text(`asks whether ballot ${at} would be promised`, `询问编号 ${at} 能否得到承诺`),
+  forward: {
+    name: text('forward', '转发'),
+    deed: () => text('takes it from another proposer', '从另一个提议者收到提案'),
   },
-  willing: { name: text('willing', '愿意'), deed: (at) => text(`would promise ballot ${at}`, `愿意承诺编号 ${at}`) },
   prepare: {
     name: text('prepare', '准备'),
     deed: (at) => text(`asks for promises for ballot ${at}`, `为编号 ${at} 请求承诺`),
@@ -157,16 +145,21 @@ const STEPS = {
     name: text('promise', '承诺'),
     deed: (at) => text(`promises not to vote below ballot ${at}`, `承诺不再为低于 ${at} 的编号投票`),
   },
-  leads: {
-    name: text('leads', '领导'),
-    deed: (at) =>
-      text(`has a quorum of promises, and leads with ballot ${at}`, `得到法定人数的承诺，以编号 ${at} 领导`),
+  quorum: {
+    name: text('quorum', '法定人数'),
+    deed: (at, { word }) =>
+      word === 'reached'
+        ? text(`has a quorum of promises for ballot ${at}`, `编号 ${at} 得到法定人数的承诺`)
+        : text(`gets no quorum of promises for ballot ${at}`, `编号 ${at} 未得到法定人数的承诺`),
   },
   accept: {
     name: text('accept', '接受'),
     deed: (at) => text(`asks for votes at ballot ${at}`, `以编号 ${at} 请求投票`),
   },
-  fsync: { name: text('fsync', '落盘'), deed: () => text('has it on its disk', '已把它写入磁盘') },
+  fsync: {
+    name: text('fsync', '落盘'),
+    deed: () => text('has that on its disk, and sends it', '已写入磁盘，随即发出'),
+  },
   vote: { name: text('vote', '投票'), deed: (at) => text(`votes for it at ballot ${at}`, `以编号 ${at} 为它投票`) },
   chosen: {
     name: text('chosen', '选定'),
@@ -215,10 +208,6 @@ export function describe(event: Traced): string {
 export function partOf(event: Traced): Part {
   if (event.kind === 'quorum') return event.phase === 'prepare' ? 'phase 1' : 'phase 2';
   return wordsOf(event).part ?? 'other';
-}
-
-export function stepOf(event: Traced): StepKind | undefined {
-  return event.kind === 'leader' && event.word !== 'taken' ? undefined : wordsOf(event).step;
 }
 
 export function stepName(step: StepKind): Text {

@@ -1,19 +1,23 @@
-/** Goal: events are joined into the right stories, and nothing is claimed that was not seen. Method: events written by hand. */
+/** Goal: steps are joined into the right stories, and nothing is claimed that was not seen. Method: steps and events written by hand. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { answerDraft } from '../../../shared/trace/messages.ts';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
-import { Joiner } from '../../../services/console/server/proposals/joiner.ts';
-import { listingOf, pageOf } from '../../../services/console/server/proposals/listing.ts';
-import { Roster, clockLead } from '../../../services/console/server/proposals/roster.ts';
+import { lister, pageOf } from '../../../services/console/server/proposals/listing.ts';
+import { remembered } from '../../../services/console/server/proposals/live.ts';
+import { Names } from '../../../services/console/server/proposals/names.ts';
+import { recordedSource } from '../../../services/console/server/proposals/recorded.ts';
 import type { Source } from '../../../services/console/server/proposals/source.ts';
-import type { Recorded } from '../../../services/console/server/proposals/story.ts';
+import { join as joinSteps } from '../../../services/console/server/proposals/stories.ts';
+import type { Seen } from '../../../services/console/server/proposals/stories.ts';
+import type { Setting } from '../../../services/console/server/route.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
-import type { Place } from '../../../shared/ops/endpoints.ts';
 import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/ops/trace/recording.ts';
+import { writeTraceEvent } from '../../../shared/wire/codec/trace.ts';
+import { TraceServiceRecentResponse } from '../../../shared/wire/gen/synod/v1/trace_service.ts';
 
+const STORE = 'synod.machine.store.1';
 const ballot = '1.p1.9f86d081';
 const [P1, P2, A1, A2, L1] = ['proposer 1', 'proposer 2', 'acceptor 1', 'acceptor 2', 'learner 1'];
 type Draft = readonly [ms: number, member: string, kind: string, fields?: object];
@@ -21,19 +25,21 @@ type Draft = readonly [ms: number, member: string, kind: string, fields?: object
 /** A write through the leader, with a slow disk at acceptor 2. It begins at 100 ms × its slot. */
 function write(first: number, count = 1): Draft[] {
   const slots = { first, count, ballot };
+  const proposal = { client: 'ab'.repeat(16), session: 1, sequence: first + 1 };
   const voting = (acceptor: string, synced: number): Draft[] => [
     [2, acceptor, 'received', { ...slots, message: 'accept', peer: P1 }],
+    [2, acceptor, 'voted', slots],
     [synced, acceptor, 'synced', { first: 9, log: '' }],
     [synced, acceptor, 'sent', { ...slots, message: 'accepted', peer: P1 }],
     [synced + 1, P1, 'received', { ...slots, message: 'accepted', peer: acceptor }],
   ];
   const drafts: Draft[] = [
-    [0, P1, 'proposed', { count, word: 'multi' }],
+    [0, P1, 'proposed', { count, word: 'multi', proposal }],
     [1, P1, 'sent', { ...slots, message: 'accept', peer: 'acceptors', value: 'pear' }],
     ...voting(A1, 4),
     ...voting(A2, 32),
     [34, P1, 'chosen', { ...slots, protocol: 'multi' }],
-    [35, P1, 'answered', { ...slots, word: 'chosen' }],
+    [35, P1, 'answered', { ...slots, word: 'chosen', proposal }],
     [36, L1, 'applied', { first, count }],
   ];
   return drafts.map(([ms, ...rest]) => [ms + 100 * first, ...rest]);
@@ -49,231 +55,238 @@ function eventsOf(drafts: readonly Draft[], skews: Readonly<Record<string, numbe
   });
 }
 
-function sourceOf(events: readonly Traced[], joiner = new Joiner(100)): Source {
-  for (const event of events) joiner.event(event);
-  const nothing = (): Promise<void> => Promise.resolve();
-  const coverage = (): Listing['coverage'] => ({ health: 'good', told: { en: '', zh: '' } });
-  return { joiner, run: 'run', isLive: false, now: () => 20_000, coverage, watch: nothing, lookUp: nothing };
+/** As for a recording, it asks nobody. */
+const names = new Names({ recording: {} } as Setting, new AbortController().signal);
+
+function recorded(drafts: readonly Draft[], skews?: Record<string, number>): Source {
+  return recordedSource({ events: eventsOf(drafts, skews), remarks: [], dropped: 0, skipped: 0 });
 }
 
-function newest(source: Source): Proposal {
-  return listingOf(source, {}).featured as Proposal;
+/** Here the time of a draft is the end of a step, and its fields may say how long that took. */
+function stepsOf(drafts: readonly Draft[]): Seen[] {
+  return eventsOf(drafts).map((event, at) => {
+    const { ms = 0, revision = 0, revisions = 0 } = (drafts[at]?.[3] ?? {}) as Partial<Seen>;
+    return { ...event, ms, revision, revisions };
+  });
+}
+
+function remembering(steps: readonly Seen[], waiting: readonly Seen[] = []): Source {
+  const coverage = { health: 'good', told: { en: '', zh: '' } } as const;
+  const look = Promise.resolve({ ...joinSteps(steps, waiting), members: [], coverage, remarks: [] });
+  return { isLive: true, look: () => look, keep: () => undefined };
+}
+
+/** The steps of a command of the store, which begins at 1 s × its slot. Each of its parts takes 1 ms, unless `parts` says otherwise. */
+function command(first: number, revisions: number, parts: Record<string, number> = {}, at = ballot): Draft[] {
+  const { way = 1, queue = 1, network = 1, disk = 1, apply = 1 } = parts;
+  const slots = { log: STORE, first, count: 1, ballot: at };
+  const sent = 1_000 * first + way + queue;
+  const chosen = sent + network + disk;
+  return [
+    [sent + network / 2 + 0.5, A1, 'voted', { ...slots, ms: 0.5 }],
+    [sent + network / 2 + disk, A2, 'voted', { ...slots, ms: disk }],
+    [sent + 900, 'acceptor 3', 'voted', { ...slots, ms: 900 }],
+    [chosen, P1, 'chosen', { ...slots, protocol: 'multi', ms: network + disk }],
+    [chosen, P1, 'answered', { ...slots, word: 'chosen', ms: queue + network + disk }],
+    [chosen, L1, 'learned', slots],
+    [chosen + apply, L1, 'applied', { ...slots, revision: 10 + first, revisions }],
+    [chosen + apply, L1, 'answered', { ...slots, word: 'chosen', ms: chosen + apply - 1_000 * first }],
+  ];
+}
+
+async function listingOf(source: Source, filter: Filter = {}): Promise<Listing> {
+  return (await lister(source, names, filter))();
+}
+
+async function newest(source: Source): Promise<Proposal> {
+  return (await listingOf(source)).featured as Proposal;
+}
+
+async function rowsOf(source: Source, filter?: Filter): Promise<string[]> {
+  const { rows } = await listingOf(source, filter);
+  return rows.map((row) => ('gap' in row ? row.gap.en : `${row.slots} ${row.what.en} ${row.outcome}`));
 }
 
 function laneOf({ lanes, steps }: Proposal, name: string): string {
   const lane = lanes.findIndex(({ role, id }) => `${role} ${id}` === name);
-  const own = steps.filter((step) => step.lane === lane && step.shape !== 'arrival');
-  return own.map((step) => `${step.name.en} ${step.ms}`).join(', ');
+  return steps.flatMap((step) => (step.lane === lane ? `${step.name.en} ${step.ms}` : [])).join(', ');
 }
 
-function slotsOf(source: Source, filter: Filter): string[] {
-  return listingOf(source, filter).rows.map(({ slots }) => slots);
-}
-
-test('a write is one story with the steps of each member, and a slow disk shows in its lane', () => {
-  const proposal = newest(sourceOf(eventsOf(write(7))));
+test('a recorded write is one story with the steps of each member, and a slow disk shows in its lane', async () => {
+  const proposal = await newest(recorded(write(7)));
   expect(proposal.sentence).toEqual({
     en: 'It was chosen in slot 7 of log orders with 2 votes, applied by 1 learner, and answered after 35 ms.',
     zh: '它在日志 orders 的槽位 7 被选定，得到 2 票，已由 1 个学习者应用，35 ms 后得到答复。',
   });
+  expect(proposal.row.what.en).toBe('“pear”');
   expect(laneOf(proposal, P1)).toBe('propose 0, accept 1, chosen 34, answered 35');
-  expect(laneOf(proposal, A2)).toBe('accept 2, fsync 32, vote 32');
-  expect(proposal.steps.filter(({ from }) => from !== undefined)).toHaveLength(4);
-  expect(proposal.caveats).toEqual([]);
+  expect(laneOf(proposal, A2)).toBe('vote 2, fsync 32');
+  expect(proposal.steps.flatMap(({ from }) => from)).toHaveLength(4);
+  expect(proposal.caveats.map(({ en }) => en)).toEqual([`The promises for ballot ${ballot} are no longer known.`]);
 });
 
-test.each([-5_000, 5_000])('a clock that is off by %d ms moves no step, and is told', (skew) => {
-  const proposal = newest(sourceOf(eventsOf(write(7), { [A2]: skew })));
-  expect(laneOf(proposal, A2)).toBe('accept 2, fsync 32, vote 32');
-  expect(proposal.caveats[0]?.en).toContain(`acceptor 2 is about 5.0 s ${skew > 0 ? 'ahead' : 'behind'}`);
+test.each([-5_000, 5_000])('in a recording, a clock that is off by %d ms does not tear a story apart', async (skew) => {
+  const lane = laneOf(await newest(recorded(write(7), { [A2]: skew })), A2);
+  expect(lane).toBe(skew < 0 ? 'vote 1, fsync 31' : 'vote 3, fsync 33');
 });
 
-test('an fsync that did not release the vote is not drawn', () => {
-  const drafts = write(7);
-  drafts.splice(4, 0, [704, A1, 'trimmed', { first: 1 }]);
-  expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, vote 4');
+test('a recording that ends without a quorum has a row that waits', async () => {
+  expect(await rowsOf(recorded([...write(0), ...write(1).slice(0, 6)]))).toEqual([
+    ' a proposal waiting',
+    '0 “pear” chosen',
+  ]);
 });
 
-test('the kind of an event decides its step, whatever other fields a recording gives it', () => {
-  const drafts = write(7).map(([ms, member, kind, fields]): Draft => {
-    return [
-      ms,
-      member,
-      kind,
-      kind === 'synced' && member === A1 ? { ...fields, message: 'heartbeat' } : (fields ?? {}),
-    ];
+test('a batch is one row, and filters select rows and lanes', async () => {
+  const source = recorded([...write(0), ...write(1, 3), ...write(4).filter(([, member]) => member !== A2)]);
+  const [first, batch, last] = ['0 “pear” chosen', '1–3 3 proposals chosen', '4 “pear” chosen'];
+  expect(await rowsOf(source)).toEqual([last, batch, first]);
+  expect(await rowsOf(source, { find: '#3' })).toEqual([batch]);
+  expect(await rowsOf(source, { find: `${'ab'.repeat(16)}:1:5` })).toEqual([last]);
+  expect(await rowsOf(source, { role: 'acceptor-2' })).toEqual([batch, first]);
+  expect(await rowsOf(source, { at: '2@orders' })).toEqual([batch, first]);
+  expect(await rowsOf(source, { log: 'other' })).toEqual([]);
+  expect(await rowsOf(source, { outcome: 'refused' })).toEqual([]);
+  expect((await listingOf(source, { role: 'acceptor' })).featured?.lanes).toHaveLength(2);
+  expect((await listingOf(source, { at: '9@orders' })).empty?.told.en).toContain('is not known');
+});
+
+test('the order of the steps has no say', async () => {
+  const steps = stepsOf([...command(0, 1), ...command(1, 1, { disk: 7 }), ...command(2, 1, { way: 30 })]);
+  const { rows } = await listingOf(remembering(steps));
+  expect(rows).toMatchObject([{ tookMs: 34 }, { tookMs: 11 }, { tookMs: 5 }]);
+  expect((await listingOf(remembering(steps.toReversed()))).rows).toEqual(rows);
+});
+
+test('commands that changed no key are folded away, and forgotten slots are a gap', async () => {
+  const source = remembering(stepsOf([...command(0, 1), ...command(1, 0), ...command(5, 0), ...command(6, 3)]));
+  const gap = 'A gap: the steps of slots 2–4 of the store are not known.';
+  expect(await rowsOf(source)).toEqual(['6 rev. 14–16 chosen', gap, '0 rev. 10 chosen']);
+  expect((await listingOf(source)).folded).toBe(2);
+  expect(await rowsOf(source, { all: true })).toContain('1 changes no key chosen');
+  expect(await rowsOf(source, { find: '#1' })).toEqual(['1 changes no key chosen']);
+  expect(await rowsOf(source, { find: 'rev 15' })).toEqual(['6 rev. 14–16 chosen']);
+  expect(await pageOf(source, names, { store: 'default', revision: 14 })).toMatchObject({ row: { slots: '6' } });
+  expect(await pageOf(source, names, { store: 'default', revision: 12 })).toMatchObject({
+    gone: {
+      en: expect.stringContaining('The way of revision 12 is not known'),
+      zh: expect.stringContaining('修订号 12'),
+    },
   });
-  expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, fsync 4, vote 4');
 });
 
-test('phase 1 belongs to the proposal that waited for it, and not to the next', () => {
-  const next = write(1).map(([ms, ...rest]): Draft => [ms - 60, ...rest]);
-  const source = sourceOf(eventsOf([[0, P1, 'leader', { ballot, word: 'taken' }], ...write(0), ...next]));
-  expect(pageOf(source, 'run-1')).toMatchObject({ sentence: { en: expect.stringContaining('became the leader') } });
-  expect(laneOf(newest(source), P1)).toMatch(/^propose 0, accept 1/);
+test('the slowest come first, each with the step that took the time; a disk that nobody waited for is not it', async () => {
+  const parts = [{ disk: 300 }, { network: 100 }, { queue: 500 }, { apply: 200 }, { way: 400 }];
+  const source = remembering(stepsOf(parts.flatMap((part, slot) => command(slot, 1, part))));
+  const { rows } = await listingOf(source, { slowest: true });
+  expect(rows.map((row) => 'cause' in row && row.cause?.en)).toEqual([
+    'the wait for a slot at proposer 1: 500 ms',
+    'the way from learner 1 to the leader and back: 400 ms',
+    'the disk of acceptor 2: 300 ms',
+    'applying it at learner 1: 200 ms',
+    'messages to and from the acceptors: 100 ms',
+  ]);
 });
 
-test('a forwarded proposal begins and ends at the proposer that was asked', () => {
-  const answer = { message: 'forwarded', number: 5, first: 0, count: 1, ballot, word: 'chosen' };
-  const drafts: Draft[] = [
-    [-3, P2, 'proposed', { count: 1, word: 'multi' }],
-    [-2, P2, 'sent', { message: 'forward', number: 5, peer: P1 }],
-    [-1, P1, 'received', { message: 'forward', number: 5, peer: P2 }],
-    ...write(0).slice(1, -2),
-    [35, P1, 'sent', { ...answer, peer: P2 }],
-    [36, P2, 'received', { ...answer, peer: P1 }],
-    [37, P2, 'answered', { first: 0, count: 1, ballot, word: 'chosen' }],
-  ];
-  const proposal = newest(sourceOf(eventsOf(drafts)));
-  expect(laneOf(proposal, P2)).toBe('propose 0, forward 1, answered 40');
+test('without the steps of the leader, no step is blamed that was short', async () => {
+  const steps = stepsOf(command(0, 1, { queue: 500 }).filter(([, member]) => member !== P1));
+  const { row } = await newest(remembering(steps));
+  expect(row).toMatchObject({ isPartial: true, tookMs: 504, cause: { en: 'a step that is no longer known' } });
+});
+
+test('after a change of leader a slot is one row, phase 1 is drawn for the write that waited for it, and nothing waits', async () => {
+  const next = { log: STORE, ballot: '2.p1.00000000' };
+  const source = remembering(
+    stepsOf([
+      [2, A1, 'voted', { log: STORE, first: 0, count: 5, ballot, ms: 1 }],
+      [601, A1, 'promised', { ...next, ms: 1 }],
+      [602, P1, 'quorum', { ...next, phase: 'prepare', protocol: 'multi', word: 'reached', ms: 3 }],
+      [602, P1, 'leader', { ...next, word: 'taken' }],
+      [602, P1, 'reproposed', { log: STORE, first: 0, count: 1 }],
+      ...command(0, 1, { way: 610 }, next.ballot),
+      ...command(1, 1, {}, next.ballot),
+    ]),
+  );
+  expect(await rowsOf(source)).toEqual(['1 rev. 11 chosen', '0 rev. 10 chosen']);
+  const waited = (await pageOf(source, names, { key: `0@${STORE}` })) as Proposal;
+  expect(waited.sentence.en).toMatch(/^After proposer 1 became the leader, .* with 3 votes/);
+  expect(waited.row.cause?.en).toBe('the wait for a leader’s promises: 611 ms');
+  expect(laneOf(waited, A1)).toBe('vote 1, fsync 2, promise 600, fsync 601, vote 611.5, fsync 612');
+  const later = await newest(source);
+  expect(laneOf(later, A1)).toBe('vote 2.5, fsync 3');
+  expect(later.caveats[0]?.en).toContain('Acceptor 1 promised ballot 2.p1.00000000');
+});
+
+test('a learner that catches up makes no rows', async () => {
+  const slots = { first: 0, count: 9, ballot };
+  const steps = stepsOf([
+    [1, L1, 'learned', slots],
+    [2, L1, 'applied', slots],
+  ]);
+  expect(await rowsOf(remembering(steps))).toEqual([]);
+});
+
+test('a forwarded proposal begins and ends at the proposer that was asked', async () => {
+  const slots = { first: 0, count: 1, word: 'chosen' };
+  const proposal = await newest(
+    remembering(
+      stepsOf([
+        [38, P1, 'answered', { ...slots, peer: P2, ms: 36 }],
+        [40, P2, 'answered', { ...slots, ms: 40 }],
+      ]),
+    ),
+  );
+  expect([laneOf(proposal, P2), laneOf(proposal, P1)]).toEqual(['propose 0, answered 40', 'forward 2, answered 38']);
   expect(proposal.sentence.en).toMatch(/^Passed by proposer 2 to proposer 1, .* after 40 ms\.$/);
-});
-
-test('a proposal without a quorum waits, unless events were dropped: then its end was not seen', () => {
-  const source = sourceOf(eventsOf(write(7).slice(0, 6)));
-  expect(newest(source).sentence.en).toContain('waits for a quorum, with 1 vote seen');
-  source.joiner.gap(15_000);
-  expect(newest(source).row).toMatchObject({ outcome: 'unknown', health: 'unknown', isPartial: true });
-  expect(newest(source).caveats[0]?.en).toContain('not a lost message');
-});
-
-test.each(['before', 'after'])('writes that a cut-off leader sends %s another takes over are not chosen', (when) => {
-  const [old, next] = [
-    { first: 7, count: 5, ballot },
-    { first: 7, count: 1, ballot: '2.p2.00000000' },
-  ];
-  const lost: Draft = [1, P1, 'sent', { ...old, message: 'accept', peer: 'acceptors' }];
-  const won: Draft[] = [
-    [2, P2, 'sent', { ...next, message: 'accept', peer: 'acceptors', value: 'plum' }],
-    [3, P2, 'chosen', { ...next, protocol: 'multi' }],
-    [4, L1, 'applied', { first: 7, count: 1 }],
-  ];
-  const source = sourceOf(eventsOf([...(when === 'before' ? [lost] : []), ...won, lost, lost]));
-  const rows = listingOf(source, {}).rows.map(({ slots, what, verdict }) => `${slots} ${what.en} ${verdict.en}`);
-  expect(rows.sort()).toEqual(['7 “plum” chosen', '7–11 5 proposals overtaken']);
-});
-
-test('a proposal that waited for a leader keeps its link when it gets a slot', () => {
-  const [proposed, ...rest] = eventsOf(write(7));
-  const source = sourceOf([proposed as Traced]);
-  source.joiner.showStuck(20_000);
-  const { key, outcome } = newest(source).row;
-  expect(outcome).toBe('waiting');
-  sourceOf(rest, source.joiner);
-  expect(slotsOf(source, {})).toEqual(['7']);
-  expect(pageOf(source, key)).toMatchObject({ row: { slots: '7', tookMs: 35 } });
 });
 
 test.each([
   ['none', 'refused'],
   ['unknown', 'unknown'],
   [undefined, 'unknown'],
-] as const)('without a record, a refusal with the outcome %s is shown as %s', (stated, outcome) => {
-  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', outcome: stated }]]));
-  expect(listingOf(source, {}).rows).toMatchObject([{ outcome }]);
+] as const)('a refusal with the outcome %s is shown as %s', async (stated, outcome) => {
+  const source = recorded([[5, P1, 'answered', { word: 'refused', outcome: stated }]]);
+  expect((await listingOf(source)).rows).toMatchObject([{ outcome }]);
 });
 
-test.each([
-  answerDraft({ kind: 'refused', code: 'UNAVAILABLE', message: 'no quorum', outcome: 'unknown', leader: undefined })
-    .why,
-  'UNAVAILABLE: no quorum',
-])('the refusal "%s" and its record are one row, with the outcome that the proposer stated', (why) => {
-  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', why }]]));
-  const id = { client: 'ab'.repeat(16), session: 1, sequence: 2 };
-  const refusal = { code: 'UNAVAILABLE', message: 'no quorum', outcome: 'unknown' };
-  const record = { ...refusal, log: 'orders', id, proposer: 1, forwardedBy: null, slot: null, ms: 5, at: 10_005 };
-  source.joiner.record(record as Recorded);
-  source.joiner.record(record as Recorded);
-  expect(listingOf(source, {}).rows).toMatchObject([{ outcome: 'unknown', tookMs: 5 }]);
-  expect(newest(source).sentence.en).toBe(
-    'Proposer 1 gave it up in log orders, but it may still be chosen: no quorum.',
-  );
-  expect(['abab:1:2', 'abab:1:3'].map((each) => slotsOf(source, { id: each }).length)).toEqual([1, 0]);
-});
-
-test('a proposal of which only the record was read is chosen, and marked as partial', () => {
-  const source = sourceOf([]);
-  const id = { client: 'ab'.repeat(16), session: 1, sequence: 2 };
-  source.joiner.record({ log: 'orders', id, proposer: 1, forwardedBy: null, slot: 4, ms: 5, at: 10_005 } as Recorded);
-  expect(newest(source).row).toMatchObject({ slots: '4', outcome: 'chosen', isPartial: true });
-});
-
-test('collisions, rejects and leaders are told, and repeats are counted', () => {
+test('collisions, rejects and leaders are told, and repeats are counted', async () => {
   const rejected = { ballot, higher: '2.p2.00000000', phase: 'accept', word: 'space' };
-  const source = sourceOf(
-    eventsOf([
-      [1, P1, 'leader', { ballot, word: 'taken' }],
-      [2, A1, 'rejected', rejected],
-      [3, A1, 'rejected', rejected],
-      [4, P1, 'collision', { ballot, first: 0, count: 1 }],
-      [5, P1, 'leader', { ballot, word: 'taken', log: 'synod.probe.1' }],
-    ]),
-  );
-  expect(listingOf(source, {}).notices.map(({ told, times }) => [told.en, times])).toEqual([
-    ['Proposer 1 sees a collision of fast proposals in log orders.', 1],
+  const source = recorded([
+    [1, P1, 'leader', { ballot, word: 'taken' }],
+    [2, A1, 'rejected', rejected],
+    [3, A1, 'rejected', rejected],
+    [4, P2, 'collision', { ballot, first: 0, count: 1 }],
+    [5, P1, 'leader', { ballot, word: 'taken', log: 'synod.probe.1' }],
+  ]);
+  expect((await listingOf(source)).notices.map(({ told, times }) => [told.en, times])).toEqual([
+    ['Proposer 2 sees a collision of fast proposals in log orders.', 1],
     ['Acceptor 1 rejects ballot 1.p1.9f86d081: the journal is full (log orders).', 2],
     ['Proposer 1 leads log orders now.', 1],
   ]);
 });
 
-test('a batch is one row, and filters select rows and lanes', () => {
-  const source = sourceOf(eventsOf([...write(1), ...write(2, 3), ...write(5).slice(0, 6)]));
-  expect(slotsOf(source, {})).toEqual(['5', '2–4', '1']);
-  expect(newest(source).row.slots).toBe('2–4');
-  expect(slotsOf(source, { id: '#3' })).toEqual(['2–4']);
-  expect(slotsOf(source, { outcome: 'waiting' })).toEqual(['5']);
-  expect(slotsOf(source, { slow: 36 })).toEqual(['5']);
-  expect(slotsOf(source, { role: 'acceptor-2' })).toEqual(['2–4', '1']);
-  expect(slotsOf(source, { log: 'other' })).toEqual([]);
-  expect(listingOf(source, { role: 'acceptor' }).featured?.lanes).toHaveLength(2);
-});
-
-test('old stories are forgotten, except those that somebody paused at, and a link to them says so', () => {
-  const events = eventsOf(Array.from({ length: 30 }, (_, slot) => write(slot)).flat());
-  const source = sourceOf(events.slice(0, 2 * write(0).length), new Joiner(5));
-  expect(slotsOf(source, { at: 'run-2' })).toEqual(['1', '0']);
-  sourceOf(events.slice(2 * write(0).length), source.joiner);
-  expect(slotsOf(source, {})).toEqual(['29', '28', '27', '26', '25', '1', '0']);
-  expect(slotsOf(source, { at: 'run-2' })).toEqual(['1', '0']);
-  for (const at of ['run-3', 'other-30']) expect(listingOf(source, { at }).empty?.told.en).toContain('no longer holds');
-});
-
-const placeOf = (id: number): Place => ({ role: 'acceptor', id, address: `host:${id}`, listening: true });
-
-test('a lost member counts until it has left the cluster', () => {
-  const joiner = new Joiner(1);
-  const roster = new Roster(joiner);
-  for (const id of [1, 2]) roster.followed(placeOf(id).address, { role: 'acceptor', id });
-  roster.lost(placeOf(2), 'its trace ended');
-  roster.keepOnly([placeOf(1), placeOf(2)]);
-  expect(roster.counts).toEqual({ followed: 1, all: 2 });
-  roster.lost(placeOf(20), 'a stray port');
-  roster.keepOnly([placeOf(1)]);
-  expect(joiner.notices.map(({ told }) => told.en)).toEqual(['The console cannot follow acceptor 2: its trace ended.']);
-  expect(roster.counts).toEqual({ followed: 1, all: 1 });
-  expect([...joiner.members.values()]).toMatchObject([{ id: 1 }]);
-});
-
-test('a member whose id is not its place in the list is one member, and hides no other', () => {
-  const joiner = new Joiner(1);
-  const roster = new Roster(joiner);
-  roster.followed('host:2', { role: 'acceptor', id: 1 });
-  roster.lost(placeOf(1), 'refused');
-  expect(roster.counts).toEqual({ followed: 1, all: 2 });
-  expect([...joiner.members.values()]).toMatchObject([{ id: 1, isFollowed: true }]);
-  roster.followed('host:1', { role: 'acceptor', id: 7 });
-  expect(roster.counts).toEqual({ followed: 2, all: 2 });
-  for (const why of ['ended', 'refused']) roster.lost(placeOf(1), why);
-  expect(joiner.notices.slice(1).map(({ told }) => told.en)).toEqual([
-    'Acceptor 7 is back.',
-    'The console cannot follow acceptor 7: ended.',
-  ]);
-});
-
-test('the lead of a clock is the maximum over the last few seconds, so it ends when the clock is set right', () => {
-  const leadOf = clockLead();
-  expect([leadOf(60_000, 0), leadOf(59_990, 4_000), leadOf(-1, 6_000)]).toEqual([60_000, 60_000, 60_000]);
-  expect([leadOf(-1, 11_000), leadOf(900, 12_000), leadOf(-1, 60_000)]).toEqual([0, 900, 0]);
+test('the console holds what a member remembers, on its own clock, and nothing from before a restart', () => {
+  const wire = stepsOf([1, 2, 3, 4].map((ms): Draft => [ms, L1, 'applied', { first: ms, count: 1 }])).map((step) => ({
+    event: writeTraceEvent(step),
+    tookUs: 0,
+    revision: 0,
+    revisions: 0,
+  }));
+  // Its clock is a minute ahead.
+  const base = {
+    ...TraceServiceRecentResponse.decode(new Uint8Array()),
+    id: 1,
+    start: 7,
+    timeUs: 10_000,
+    wallUs: 61_010_000,
+  };
+  const witness = { role: 'learner', id: 1, isAnswering: false, sinceMs: 0 } as const;
+  const none = { witness, start: 0, originMs: 0, steps: [], waiting: [] };
+  const first = remembered(none, { ...base, first: 1, steps: wire.slice(0, 3) }, 1_008, 1_010);
+  expect(first.steps.map(({ wallMs }) => wallMs)).toEqual([1_001, 1_002, 1_003]);
+  const second = remembered(first, { ...base, first: 3, lasting: [1], steps: wire.slice(3) }, 1_008, 1_010);
+  expect([second.steps.map(({ sequence }) => sequence), second.witness.sinceMs]).toEqual([[1, 3, 4], 1_003]);
+  expect(remembered(second, { ...base, start: 8, first: 1 }, 1_008, 1_010).steps).toEqual([]);
 });
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-recording-'));

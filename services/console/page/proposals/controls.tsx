@@ -8,7 +8,6 @@ import { attempt } from '../parts/notice.tsx';
 import { roleName } from '../parts/state.tsx';
 import { request } from '../requests.ts';
 import { useSession } from '../session.ts';
-import { duration } from '../units.ts';
 
 type Options = readonly (readonly [value: string, label: string])[];
 
@@ -52,24 +51,22 @@ export function Filters({ logs = [], members = [] }: Partial<Pick<Listing, 'logs
     ['refused', t('refused', '被拒绝')],
     ['unknown', t('unknown', '未知')],
   ];
-  const times: Options = [5, 20, 100, 1_000].map((ms) => [String(ms), `≥ ${duration(ms)}`]);
   return (
     <div class="proposals-filters" role="search">
+      <label>
+        <span>{t('Find', '查找')}</span>
+        <input
+          key={params['find']}
+          type="search"
+          maxLength={1_024}
+          placeholder={t('key, rev 17, #slot or id', '键、rev 17、#槽位或 id')}
+          defaultValue={params['find'] ?? ''}
+          onChange={({ currentTarget }) => set({ find: currentTarget.value.trim(), at: undefined })}
+        />
+      </label>
       <Choice name="log" label={t('Log', '日志')} options={logs.map(({ log, name }) => [log, said(name)])} />
       <Choice name="role" label={t('Role', '角色')} options={roles} />
       <Choice name="outcome" label={t('Outcome', '结果')} options={outcomes} />
-      <Choice name="slow" label={t('Took', '耗时')} options={times} />
-      <label>
-        <span>{t('Id or slot', 'Id 或槽位')}</span>
-        <input
-          key={params['id']}
-          type="search"
-          maxLength={128}
-          placeholder="3f9a:0:17, #17"
-          defaultValue={params['id'] ?? ''}
-          onChange={({ currentTarget }) => set({ id: currentTarget.value.trim() })}
-        />
-      </label>
     </div>
   );
 }

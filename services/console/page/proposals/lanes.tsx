@@ -14,7 +14,6 @@ const MARGIN = 34;
 
 const MARKS: Readonly<Record<Step['shape'], string>> = {
   step: 'm-4.5 0a4.5 4.5 0 1 0 9 0a4.5 4.5 0 1 0 -9 0',
-  arrival: 'm-2.5 0a2.5 2.5 0 1 0 5 0a2.5 2.5 0 1 0 -5 0',
   disk: 'm-4.5 -4.5h9v9h-9z',
   goal: 'm0 -7l7 7l-7 7l-7 -7z',
   trouble: 'm0 -7l7 12h-14z',
@@ -63,19 +62,17 @@ export function Lanes({ proposal: { lanes, steps, sentence }, current }: LanesPr
                 )}
               </g>
             ))}
-            {steps.map(({ from }, at) =>
-              from === undefined ? null : (
+            {steps.flatMap(({ from }, at) =>
+              from.map((sender) => (
                 <path
-                  key={at}
-                  class={`proposals-arrow ${classOf(from)} ${at > (current ?? Infinity) ? 'proposals-later' : ''}`}
-                  d={arrowOf(points[from], points[at])}
+                  key={`${sender} ${at}`}
+                  class={`proposals-arrow ${classOf(sender)} ${at > (current ?? Infinity) ? 'proposals-later' : ''}`}
+                  d={arrowOf(points[sender], points[at])}
                 />
-              ),
+              )),
             )}
             {steps.map((step, at) => {
-              const before = steps.findLastIndex(
-                ({ lane, shape }, nth) => nth < at && lane === step.lane && shape !== 'arrival',
-              );
+              const before = steps.findLastIndex(({ lane }, nth) => nth < at && lane === step.lane);
               return (
                 <g key={at} class={classOf(at)}>
                   <Mark step={step} at={points[at]} beforeX={xs[before]} isCurrent={at === current} />
@@ -98,7 +95,7 @@ const ORIGIN: Point = { x: 0, y: 0 };
 interface MarkProps {
   readonly step: Step;
   readonly at: Point | undefined;
-  /** The mark with a name before it in its lane. */
+  /** The mark before it in its lane. */
   readonly beforeX: number | undefined;
   readonly isCurrent: boolean;
 }
@@ -109,12 +106,10 @@ function Mark({ step: { shape, name, told, afterMs }, at: { x, y } = ORIGIN, bef
       <title>{said(told)}</title>
       {isCurrent && <circle class="proposals-current" cx={x} cy={y} r="11" />}
       <path class={`proposals-mark proposals-${shape}`} d={`M${x} ${y}${MARKS[shape]}`} />
-      {shape !== 'arrival' && (
-        <text class={`proposals-name proposals-${shape}`} x={x} y={y - 11}>
-          {said(name)}
-        </text>
-      )}
-      {shape !== 'arrival' && beforeX !== undefined && afterMs !== undefined && (
+      <text class={`proposals-name proposals-${shape}`} x={x} y={y - 11}>
+        {said(name)}
+      </text>
+      {beforeX !== undefined && afterMs !== undefined && (
         <text class="proposals-time" x={(x + beforeX) / 2} y={y + 16}>
           {duration(afterMs)}
         </text>

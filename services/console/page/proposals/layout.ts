@@ -1,9 +1,8 @@
 /** Where the steps of a proposal are drawn. All lengths are pixels. */
 import type { Step } from '../../api/proposals.ts';
 
-/** Between two marks with names in one lane, before and after a mark without a name, and along an arrow. */
+/** Between two marks in one lane, and along an arrow. */
 const NAMED = 68;
-const UNNAMED = 9;
 const ARROW = 16;
 
 /**
@@ -26,18 +25,11 @@ export function placeSteps(steps: readonly Step[], width: number): number[] {
 function placed(steps: readonly Step[], times: readonly number[], scale: number): number[] {
   const xs: number[] = [];
   const last = new Map<number, number>();
-  const lastNamed = new Map<number, number>();
-  for (const [at, { lane, shape, from }] of steps.entries()) {
-    const isNamed = shape !== 'arrival';
-    const x = Math.max(
-      (times[at] ?? 0) * scale,
-      (last.get(lane) ?? -Infinity) + UNNAMED,
-      isNamed ? (lastNamed.get(lane) ?? -Infinity) + NAMED : 0,
-      from === undefined ? 0 : (xs[from] ?? 0) + ARROW,
-    );
+  for (const [at, { lane, from }] of steps.entries()) {
+    const arrows = from.map((sender) => (xs[sender] ?? 0) + ARROW);
+    const x = Math.max((times[at] ?? 0) * scale, (last.get(lane) ?? -Infinity) + NAMED, ...arrows);
     xs.push(x);
     last.set(lane, x);
-    if (isNamed) lastNamed.set(lane, x);
   }
   return xs;
 }

@@ -1,6 +1,6 @@
 /** The page of one proposal. */
 import type { VNode } from 'preact';
-import type { Proposal } from '../../api/proposals.ts';
+import type { Proposal, Which } from '../../api/proposals.ts';
 import { linkTo, useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await, Card, Scroll } from '../parts/card.tsx';
@@ -8,6 +8,7 @@ import { MemberName, Shape } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { clock, duration } from '../units.ts';
 import { Lanes } from './lanes.tsx';
+import { Writes } from './writes.tsx';
 
 export function lanesHint(): string {
   return t(
@@ -16,14 +17,22 @@ export function lanesHint(): string {
   );
 }
 
-export function OneProposal({ proposal: key }: { readonly proposal: string }): VNode {
+export function OneProposal({ which }: { readonly which: Which }): VNode {
   const { params } = useAddress();
-  const loaded = useFeed('proposals.one', { key });
+  const loaded = useFeed('proposals.one', which);
   return (
     <>
       <div class="proposals-head">
         <h1>{t('A proposal', '一个提案')}</h1>
-        <a href={linkTo('proposals', { ...params, proposal: undefined, step: undefined })}>
+        <a
+          href={linkTo('proposals', {
+            ...params,
+            proposal: undefined,
+            store: undefined,
+            rev: undefined,
+            step: undefined,
+          })}
+        >
           {t('← All proposals', '← 全部提案')}
         </a>
       </div>
@@ -81,7 +90,7 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
   );
 }
 
-function Facts({ proposal: { row, ids } }: { readonly proposal: Proposal }): VNode {
+function Facts({ proposal: { row, id } }: { readonly proposal: Proposal }): VNode {
   return (
     <dl class="proposals-facts">
       <div>
@@ -96,12 +105,18 @@ function Facts({ proposal: { row, ids } }: { readonly proposal: Proposal }): VNo
       </div>
       <div>
         <dt>{t('What', '内容')}</dt>
-        <dd>{said(row.what)}</dd>
+        <dd>{row.writes === undefined ? <bdi>{said(row.what)}</bdi> : <Writes writes={row.writes} />}</dd>
       </div>
-      {ids.length > 0 && (
+      {row.cause !== undefined && (
+        <div>
+          <dt>{t('Longest step', '最耗时的步骤')}</dt>
+          <dd>{said(row.cause)}</dd>
+        </div>
+      )}
+      {id !== undefined && (
         <div>
           <dt>Id</dt>
-          <dd class="mono">{ids.join(', ')}</dd>
+          <dd class="mono">{id}</dd>
         </div>
       )}
     </dl>
@@ -130,14 +145,10 @@ function StepTable({
             </tr>
           </thead>
           <tbody>
-            {proposal.steps.map(({ lane, ms, afterMs, name, told, shape }, at) => {
+            {proposal.steps.map(({ lane, ms, afterMs, name, told }, at) => {
               const member = proposal.lanes[lane];
               return (
-                <tr
-                  key={at}
-                  class={shape === 'arrival' ? 'muted' : ''}
-                  aria-current={at === current ? 'step' : undefined}
-                >
+                <tr key={at} aria-current={at === current ? 'step' : undefined}>
                   <td class="number">{duration(ms)}</td>
                   <td>{member !== undefined && <MemberName role={member.role} id={member.id} />}</td>
                   <td>{said(name)}</td>

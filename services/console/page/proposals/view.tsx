@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { OUTCOMES } from '../../api/proposals.ts';
 import type { Filter, Listing, Notice, Proposal, Row } from '../../api/proposals.ts';
+import { DEFAULT_STORE } from '../../api/store.ts';
 import { linkTo, useAddress } from '../address.ts';
 import type { Params } from '../address.ts';
 import { said, t } from '../language.ts';
@@ -9,20 +10,31 @@ import { Await, Card } from '../parts/card.tsx';
 import { Shape, State } from '../parts/state.tsx';
 import { useFeed, useKept } from '../requests.ts';
 import { useSession } from '../session.ts';
+import { revisionIn } from '../store/place.ts';
 import { clock, count, duration } from '../units.ts';
 import { Filters, TestButton, Transport } from './controls.tsx';
 import { useHeld } from './held.ts';
 import { Lanes, Strip } from './lanes.tsx';
 import { OneProposal, lanesHint } from './one.tsx';
+import { FirstWrite } from './writes.tsx';
 
 export function ProposalsView(): VNode {
-  const { proposal } = useAddress().params;
-  return proposal === undefined ? <AllProposals /> : <OneProposal proposal={proposal} />;
+  const { proposal, store = DEFAULT_STORE, rev } = useAddress().params;
+  if (proposal !== undefined) return <OneProposal which={{ key: proposal }} />;
+  return rev === undefined ? <AllProposals /> : <OneProposal which={{ store, revision: revisionIn(rev) }} />;
 }
 
-function filterOf({ log, role, id, outcome, slow, at }: Params): Filter {
-  const ms = Number(slow);
-  return { log, role, id, outcome: OUTCOMES.find((each) => each === outcome), slow: ms >= 0 ? ms : undefined, at };
+function filterOf({ log, role, find, outcome, order, show, at }: Params): Filter {
+  const known = OUTCOMES.find((each) => each === outcome);
+  return {
+    log,
+    role,
+    find: find === '' ? undefined : find,
+    outcome: known,
+    slowest: order === 'slowest',
+    all: show === 'all',
+    at,
+  };
 }
 
 function AllProposals(): VNode {
@@ -48,11 +60,16 @@ function AllProposals(): VNode {
       </div>
       <Filters logs={listing?.logs ?? []} members={listing?.members ?? []} />
       <Await loaded={{ value: listing, failure }}>
-        {({ featured, empty, notices, ...list }) => (
+        {({ featured, empty, notices, troubles, ...list }) => (
           <div class="stack" aria-busy={value === undefined}>
+            {troubles.map((trouble) => (
+              <p key={trouble.en} class="card">
+                <Shape health="warn" /> {said(trouble)}
+              </p>
+            ))}
             {featured !== undefined && <Featured newest={featured} query={kept?.query} />}
             <div class="proposals-below">
-              {empty === undefined ? <List {...list} query={kept?.query} /> : <Empty {...empty} />}
+              {empty === undefined ? <List {...list} query={kept?.query} /> : <Empty {...empty} folded={list.folded} />}
               <Notices notices={notices} />
             </div>
           </div>
@@ -75,7 +92,13 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
     <section class="card" aria-label={t('One proposal, step by step', '一个提案的每一步')}>
       <div class="proposals-featured">
         <p class="proposals-sentence">
-          <Shape health={row.health} /> {said(sentence)}
+          <Shape health={row.health} />{' '}
+          {row.writes !== undefined && (
+            <>
+              <FirstWrite writes={row.writes} /> ·{' '}
+            </>
+          )}
+          {said(sentence)}
         </p>
         <a href={linkTo('proposals', { ...params, proposal: row.key })} {...handlers}>
           {t('Details', '详情')}
@@ -87,7 +110,7 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
   );
 }
 
-function Empty({ isIdle, told }: NonNullable<Listing['empty']>): VNode {
+function Empty({ isIdle, told, folded }: NonNullable<Listing['empty']> & Pick<Listing, 'folded'>): VNode {
   return (
     <div class="card proposals-empty">
       <p class="proposals-sentence">{said(told)}</p>
@@ -105,6 +128,7 @@ function Empty({ isIdle, told }: NonNullable<Listing['empty']>): VNode {
       ) : (
         <a href={linkTo('proposals')}>{t('Show the newest proposals', '显示最新的提案')}</a>
       )}
+      <Folded folded={folded} />
     </div>
   );
 }
@@ -117,35 +141,83 @@ function spanOf(rows: readonly Row[]): number {
   return power * ([1, 2, 5].find((factor) => factor * power >= most) ?? 10);
 }
 
-function List({ rows: newest, more, places, query }: Pick<Listing, 'rows' | 'more' | 'places'> & Queried): VNode {
+function Folded({ folded }: Pick<Listing, 'folded'>): VNode | null {
   const { params } = useAddress();
-  const isLive = query !== undefined;
-  const { shown: rows, isHeld, handlers } = useHeld(newest, query);
-  const spanMs = spanOf(rows);
-  const tools =
-    isLive &&
-    (isHeld ? (
-      <span class="hint">{t('Held while you are in the list', '停留在列表中时暂不刷新')}</span>
-    ) : (
-      <TestButton />
-    ));
+  if (params['show'] === 'all')
+    return (
+      <p class="hint proposals-under">
+        <a href={linkTo('proposals', { ...params, show: undefined })}>
+          {t('Fold away commands that changed no key', '折叠未改动任何键的命令')}
+        </a>
+      </p>
+    );
+  if (folded === 0) return null;
   return (
-    <Card title={isLive ? t('Newest', '最新') : t('Up to this point', '到此为止')} tools={tools}>
-      <table class="proposals-list">
+    <p class="hint proposals-under">
+      {t(
+        `Commands that changed no key, such as renewals of leases, are folded away: ${count(folded)}. `,
+        `已折叠 ${count(folded)} 条未改动任何键的命令，例如租约续期。`,
+      )}
+      <a href={linkTo('proposals', { ...params, show: 'all' })}>{t('Show them', '显示它们')}</a>
+    </p>
+  );
+}
+
+function List({
+  rows: newest,
+  more,
+  folded,
+  places,
+  query,
+}: Pick<Listing, 'rows' | 'more' | 'folded' | 'places'> & Queried): VNode {
+  const { params } = useAddress();
+  const [isLive, isSlowest] = [query !== undefined, params['order'] === 'slowest'];
+  const { shown: rows, isHeld, handlers } = useHeld(newest, query);
+  const spanMs = spanOf(rows.flatMap((row) => ('gap' in row ? [] : [row])));
+  const tools = (
+    <>
+      <a href={linkTo('proposals', { ...params, order: isSlowest ? undefined : 'slowest' })}>
+        {isSlowest ? t('Newest first', '最新的在前') : t('Slowest first', '最慢的在前')}
+      </a>
+      {isLive &&
+        (isHeld ? (
+          <span class="hint">{t('Held while you are in the list', '停留在列表中时暂不刷新')}</span>
+        ) : (
+          <TestButton />
+        ))}
+    </>
+  );
+  const title = isLive ? t('Newest', '最新') : t('Up to this point', '到此为止');
+  return (
+    <Card title={isSlowest ? t('Slowest', '最慢') : title} tools={tools}>
+      <table class={`proposals-list ${isSlowest ? 'proposals-slowest' : ''}`}>
         <thead>
           <tr>
             <th class="proposals-when">{t('Time', '时间')}</th>
-            <th>{t('Log and slot', '日志和槽位')}</th>
+            <th class="proposals-where">{t('Log and slot', '日志和槽位')}</th>
             <th class="proposals-what">{t('What', '内容')}</th>
-            <th class="proposals-way">{`${t('Steps', '步骤')}, 0 – ${duration(spanMs)}`}</th>
+            <th class="proposals-way">
+              {isSlowest ? t('Longest step', '最耗时的步骤') : `${t('Steps', '步骤')}, 0 – ${duration(spanMs)}`}
+            </th>
             <th class="proposals-took number">{t('Took', '耗时')}</th>
             <th class="proposals-outcome">{t('Outcome', '结果')}</th>
           </tr>
         </thead>
         <tbody {...handlers}>
-          {rows.map((row, at) => (
-            <Line key={at} row={row} spanMs={spanMs} link={linkTo('proposals', { ...params, proposal: row.key })} />
-          ))}
+          {rows.map((row, at) =>
+            'gap' in row ? (
+              <tr key={at} class="proposals-gap">
+                <td colSpan={6}>{said(row.gap)}</td>
+              </tr>
+            ) : (
+              <Line
+                key={at}
+                row={row}
+                spanMs={isSlowest ? undefined : spanMs}
+                link={linkTo('proposals', { ...params, proposal: row.key })}
+              />
+            ),
+          )}
         </tbody>
       </table>
       {places.pageBack !== undefined && (
@@ -155,26 +227,42 @@ function List({ rows: newest, more, places, query }: Pick<Listing, 'rows' | 'mor
           </a>
         </p>
       )}
+      <Folded folded={folded} />
     </Card>
   );
 }
 
-function Line({ row, spanMs, link }: { readonly row: Row; readonly spanMs: number; readonly link: string }): VNode {
+/** Without `spanMs`, the longest step stands in the place of the strip. */
+function Line({
+  row,
+  spanMs,
+  link,
+}: {
+  readonly row: Row;
+  readonly spanMs: number | undefined;
+  readonly link: string;
+}): VNode {
   return (
     <tr>
       <td class="proposals-when muted">{clock(row.atMs)}</td>
-      <td>
+      <td class="proposals-where">
         <a href={link}>
           <bdi>{said(row.logName)}</bdi>
           <span>{row.slots === '' ? '' : ` #${row.slots}`}</span>
         </a>
       </td>
-      <td class="proposals-what">{said(row.what)}</td>
+      <td class="proposals-what">
+        {row.writes === undefined ? <bdi>{said(row.what)}</bdi> : <FirstWrite writes={row.writes} />}
+      </td>
       <td class="proposals-way">
-        <div>
-          <Strip strip={row.strip} spanMs={spanMs} />
-          {row.isPartial && <span class="hint">{t('partial', '不全')}</span>}
-        </div>
+        {spanMs === undefined ? (
+          row.cause !== undefined && said(row.cause)
+        ) : (
+          <div>
+            <Strip strip={row.strip} spanMs={spanMs} />
+            {row.isPartial && <span class="hint">{t('partial', '不全')}</span>}
+          </div>
+        )}
       </td>
       <td class="number">{row.tookMs === undefined ? '–' : duration(row.tookMs)}</td>
       <td>

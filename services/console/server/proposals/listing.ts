@@ -1,140 +1,175 @@
-/** The stories that a filter selects, as one page of the list. */
-import { parseProposalId } from '../../../../shared/client/proposal-id.ts';
-import { text } from '../../../../shared/ops/language.ts';
-import type { Filter, Listing, Proposal } from '../../api/proposals.ts';
+/** The stories that a filter selects, as one page of the list; and the page of one story. */
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { sentence, text } from '../../../../shared/ops/language.ts';
+import type { Filter, Gap, Listing, Notice, Proposal, Row, Which } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
-import { inOrder, isOf, proposalOf, rowOf } from './shown.ts';
-import type { Source } from './source.ts';
-import { find, idsOf, isPartial, outcomeOf, roleOf, tookOf } from './story.ts';
-import type { Story } from './story.ts';
-import { logNameOf } from './words.ts';
+import { CHANGES_MAX } from './names.ts';
+import type { Names } from './names.ts';
+import { searchFor } from './search.ts';
+import { inOrder, isOf, isPartial, proposalOf, rowOf } from './shown.ts';
+import type { Known, Source } from './source.ts';
+import { hasRevision, storyAt } from './stories.ts';
+import type { Story } from './stories.ts';
+import { wholeOf } from './time.ts';
+import { logNameOf, noticeOf, placeOf, rangeText, roleOf } from './words.ts';
 
 const ROWS_MAX = 20;
 const NOTICES_MAX = 12;
 const LOGS_MAX = 100;
+/** The changes that a row names. */
+const WRITES_MAX = 3;
+/** How long one proposal stays in the large picture of a busy cluster, so that it can be read. */
+const FEATURE_MS = 2_500;
+/** The same notice within so long is counted, not repeated. */
+const REPEAT_MS = 2 * DEFAULT_TIMING.callMs;
 
-const GONE = text(
-  'The console no longer holds this. It keeps only the newest proposals, and none over a restart. A proposer may still remember it: search for its id.',
-  '控制台已不再保存这些内容：它只保留最新的提案，重启后全部清空。提议者也许还记得它：请按 id 搜索。',
+const FORGETFUL = text(
+  'Members keep only their latest steps, and none over a restart.',
+  '成员只保留最近的步骤，重启后全部清空。',
 );
 
-function keyOf({ run }: Source, number: number): string {
-  return `${run}-${number}`;
+export async function pageOf(source: Source, names: Names, which: Which): Promise<Proposal | { gone: Text }> {
+  const look = await source.look();
+  const { revision, log } = 'key' in which ? {} : { revision: which.revision, log: await names.logOf(which.store) };
+  const story =
+    'key' in which
+      ? storyAt(look, which.key)
+      : look.stories.find((each) => each.log === log && hasRevision(each, which.revision));
+  if (story === undefined) return { gone: goneOf(which, log) };
+  source.keep([...story.steps, ...story.promises].filter(({ kind }) => kind !== 'proposed'));
+  const named = await names.of([story], () => ({ revision, limit: CHANGES_MAX }));
+  const proposal = proposalOf(story, named.get(story), look.members);
+  return { ...proposal, caveats: [...proposal.caveats, ...names.troubles.values()] };
 }
 
-/** NaN for a key of another run. */
-function numberOf({ run }: Source, key: string): number {
-  const [its, number] = key.split('-');
-  return its === run ? Number(number) : NaN;
+function goneOf(which: Which, log?: string): Text {
+  if ('key' in which && /^\w+-waiting@/.test(which.key))
+    return text(
+      'That proposer reports no waiting proposals in this log any more.',
+      '该提议者已不再报告此日志中有等待的提案。',
+    );
+  if ('store' in which && log === undefined) return text('There is no such store.', '没有这个存储。');
+  const what =
+    'key' in which
+      ? text('this proposal', '这个提案')
+      : text(`revision ${which.revision}`, `修订号 ${which.revision} `);
+  return text(
+    `The way of ${what.en} is not known: the members that answer do not remember it. ${FORGETFUL.en}`,
+    `${what.zh}的路径已无从得知：有应答的成员都不记得它。${FORGETFUL.zh}`,
+  );
 }
 
-export function oneOf(source: Source, key: string, role?: string): Proposal | undefined {
-  const story = source.joiner.stories.get(numberOf(source, key));
-  return story === undefined ? undefined : proposalOf(story, keyOf(source, story.number), source.joiner.members, role);
-}
-
-/** The same for a proposal's own page, whose link should last. */
-export function pageOf(source: Source, key: string): Proposal | { gone: Text } {
-  const { stories } = source.joiner;
-  const story = stories.get(numberOf(source, key));
-  if (story !== undefined) stories.keep(story);
-  return oneOf(source, key) ?? { gone: GONE };
-}
-
-/** `featured`: the key of the proposal to draw large. Default: the first row that has steps. */
-export function listingOf(source: Source, filter: Filter, featured?: string): Listing {
-  const { stories, notices, members } = source.joiner;
-  const at = filter.at === undefined ? Infinity : numberOf(source, filter.at);
-  const all = stories.all();
-  const matching = all.filter(matcher(filter, source.now()));
-  const until = matching.filter(({ number }) => number <= at);
-  const isGone = Number.isNaN(at) || (at <= stories.forgotten && stories.get(at) === undefined && at > 0);
-  const shown = isGone ? [] : until.slice(-ROWS_MAX).reverse();
-  if (filter.at !== undefined) for (const story of shown) stories.keep(story);
-  const key = (story: Story | undefined): string | undefined => story && keyOf(source, story.number);
+/** The function returned makes the listing as it is then. */
+export async function lister(source: Source, names: Names, filter: Filter): Promise<() => Promise<Listing>> {
+  const { log, role, outcome, find, slowest = false } = filter;
+  const search = find === undefined ? undefined : await searchFor(find, names);
   const isLive = source.isLive && filter.at === undefined;
-  // A recording may end with proposals that have hardly begun.
-  const ended = filter.at === undefined ? shown.find(({ isChosen }) => isChosen) : undefined;
-  const large = featured ?? key(isLive ? liveliest(shown) : (ended ?? shown[0]));
-  const logs = [...new Set(all.map(({ log }) => log).reverse())].slice(0, LOGS_MAX).sort();
-  return {
-    rows: shown.map((story) => rowOf(story, keyOf(source, story.number), filter.role)),
-    more: isGone ? 0 : until.length - shown.length,
-    featured: large === undefined ? undefined : oneOf(source, large, filter.role),
-    places: {
-      here: key(shown[0]) ?? keyOf(source, Math.min(at || 0, stories.last)),
-      first: key(matching[0]),
-      back: key(shown[1]),
-      on: key(matching.find(({ number }) => number > at)),
-      pageBack: isGone ? undefined : key(until.at(-ROWS_MAX - 1)),
-    },
-    notices: notices
-      .filter(({ after, log }) => after <= at && (filter.log === undefined || log === '' || log === filter.log))
-      .slice(-NOTICES_MAX)
-      .reverse()
-      .map(({ number, atMs, health, told, times }) => ({ key: String(number), atMs, health, told, times })),
-    logs: logs.map((log) => ({ log, name: logNameOf(log) })),
-    members: inOrder(members.values()).map((member) => ({ role: roleOf(member), id: member.id })),
-    coverage: source.coverage(),
-    empty: shown.length > 0 ? undefined : isGone ? { isIdle: false, told: GONE } : emptyOf(filter, isLive),
-  };
-}
-
-/** The newest one whose steps are all known, or else the one with the most steps. */
-function liveliest(stories: readonly Story[]): Story | undefined {
-  const isWhole = (story: Story): boolean => !isPartial(story) && (!story.isChosen || tookOf(story) !== undefined);
-  return stories.find(isWhole) ?? stories.toSorted((a, b) => b.steps.size - a.steps.size)[0];
-}
-
-function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Listing['empty'] {
-  if (id !== undefined && slotOf(id) === undefined && parseProposalId(id) === undefined) {
-    const told = text(
-      'That is not an id. Give CLIENT:SESSION:SEQUENCE, at least 4 digits of a client, or a slot such as #17.',
-      '这不是 id。请输入 CLIENT:SESSION:SEQUENCE、客户端 id 的至少 4 位，或 #17 这样的槽位。',
-    );
-    return { isIdle: false, told };
-  }
-  if ((log ?? role ?? id ?? outcome ?? slow) !== undefined)
+  let held: { readonly key: string; readonly untilMs: number } | undefined;
+  return async () => {
+    const look = await source.look();
+    const inLog = look.stories.filter((story) => log === undefined || story.log === log);
+    const match = await search?.(inLog);
+    const isFolded = (story: Story): boolean => story.isUpkeep === true && filter.all !== true && find === undefined;
+    const isWanted = (story: Story): boolean =>
+      !isFolded(story) &&
+      (outcome ?? story.outcome) === story.outcome &&
+      story.steps.some(({ member }) => isOf(member, role)) &&
+      (match === undefined || match(story) !== undefined);
+    const here = filter.at === undefined ? undefined : storyAt({ ...look, stories: inLog }, filter.at);
+    const past = filter.at === undefined ? inLog : inLog.slice(0, here === undefined ? 0 : inLog.indexOf(here) + 1);
+    const matching = past.filter(isWanted).reverse();
+    const shown = (slowest ? slowestOf(matching) : matching).slice(0, ROWS_MAX);
+    const settled = shown.filter((story) => story.outcome !== 'waiting');
+    source.keep(settled.flatMap(({ steps }) => steps));
+    const isBusy = isLive && !slowest && Date.now() - (shown[2]?.atMs ?? 0) < FEATURE_MS;
+    const stays = isBusy && held !== undefined && Date.now() < held.untilMs ? storyAt(look, held.key) : undefined;
+    const large =
+      stays ?? (slowest || here !== undefined ? undefined : settled.find((story) => !isPartial(story))) ?? shown[0];
+    if (stays === undefined) held = large && { key: large.key, untilMs: Date.now() + FEATURE_MS };
+    const named = await names.of([...new Set([...shown, ...(large === undefined ? [] : [large])])], (story) => ({
+      ...match?.(story),
+      limit: WRITES_MAX,
+    }));
+    const hasGaps = !slowest && (role ?? outcome ?? find) === undefined;
+    const next = slowest ? undefined : matching[ROWS_MAX];
+    const withGaps = past.slice(next === undefined ? 0 : past.indexOf(next) + 1).reverse();
+    const rowsOf = (story: Story): Row[] => (isFolded(story) ? [] : [rowOf(story, named.get(story), role)]);
     return {
-      isIdle: false,
-      told: isLive
-        ? text(
-            'No proposal that the console holds matches. It sees only those that are made while this view is open.',
-            '控制台保存的提案中没有符合条件的。它只能看到此视图打开期间的提案。',
-          )
-        : text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
+      rows: hasGaps ? withGaps.flatMap((story) => [...rowsOf(story), ...gapBelow(story)]) : shown.flatMap(rowsOf),
+      folded: past.filter(isFolded).length,
+      troubles: [...names.troubles.values()],
+      more: matching.length - shown.length,
+      featured: large && proposalOf(large, named.get(large), look.members, role),
+      places: {
+        here: matching.find((story) => story.outcome !== 'waiting')?.key,
+        first: inLog.find(isWanted)?.key,
+        back: matching[1]?.key,
+        on: inLog.slice(past.length).find(isWanted)?.key,
+        pageBack: next?.key,
+      },
+      notices: noticesOf(
+        look,
+        log,
+        here === undefined ? Infinity : Math.max(...here.steps.map(({ wallMs }) => wallMs)),
+      ),
+      logs: [...new Set(look.stories.map((story) => story.log).reverse())]
+        .slice(0, LOGS_MAX)
+        .sort()
+        .map((each) => ({ log: each, name: logNameOf(each) })),
+      members: inOrder(look.members).map((member) => ({ role: roleOf(member), id: member.id })),
+      coverage: look.coverage,
+      empty:
+        shown.length > 0 ? undefined : emptyOf(filter, source.isLive, filter.at !== undefined && here === undefined),
     };
-  if (!isLive) return { isIdle: false, told: text('Nothing was proposed up to this point.', '到此为止没有任何提案。') };
+  };
+}
+
+function slowestOf(stories: readonly Story[]): Story[] {
+  const timed = stories.map((story) => ({ story, ms: wholeOf(story)?.ms ?? 0 }));
+  return timed
+    .filter(({ ms }) => ms > 0)
+    .sort((a, b) => b.ms - a.ms)
+    .map(({ story }) => story);
+}
+
+function gapBelow({ log, first = 0, gapFrom }: Story): Gap[] {
+  if (gapFrom === undefined) return [];
+  const [place, slots] = [placeOf(log), rangeText(gapFrom, first - 1)];
+  const en = `a gap: the steps of slot${first - gapFrom > 1 ? 's' : ''} ${slots} of ${place.en} are not known`;
+  return [{ gap: sentence(en, `此处有缺口：${place.zh}的槽位 ${slots} 的步骤无从得知`) }];
+}
+
+function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs: number): Notice[] {
+  const told = others.flatMap((step) => {
+    const notice = log === undefined || step.log === '' || step.log === log ? noticeOf(step) : undefined;
+    return notice === undefined ? [] : [{ ...notice, atMs: step.wallMs }];
+  });
+  const all = [...told, ...remarks.map((remark) => ({ ...remark, health: 'unknown' as const }))];
+  const notices: (Notice & { times: number })[] = [];
+  for (const notice of all.filter(({ atMs }) => atMs <= untilMs).sort((a, b) => a.atMs - b.atMs)) {
+    const same = notices
+      .slice(-8)
+      .find((each) => each.told.en === notice.told.en && notice.atMs - each.atMs < REPEAT_MS);
+    if (same === undefined) notices.push({ ...notice, key: `${notice.atMs} ${notice.told.en}`, times: 1 });
+    else same.times++;
+  }
+  return notices.slice(-NOTICES_MAX).reverse();
+}
+
+function emptyOf({ log, role, find, outcome, at = '' }: Filter, isLive: boolean, isGone: boolean): Listing['empty'] {
+  if (isGone) return { isIdle: false, told: goneOf({ key: at }) };
+  if (!isLive) return { isIdle: false, told: text('The recording has no such proposal.', '记录中没有这样的提案。') };
+  if ((log ?? role ?? find ?? outcome) === undefined)
+    return { isIdle: true, told: text('The members that answer remember no write.', '有应答的成员不记得任何写入。') };
+  const keys =
+    find === undefined
+      ? text('')
+      : text(' Keys are searched in the last 10,000 revisions.', '键只在最近 10,000 个修订号中搜索。');
   return {
-    isIdle: true,
-    told: text('No proposals since the console began to watch.', '控制台开始观察以来，还没有见到提案。'),
+    isIdle: false,
+    told: text(
+      `No recent proposal matches. ${FORGETFUL.en}${keys.en}`,
+      `近期的提案中没有符合条件的。${FORGETFUL.zh}${keys.zh}`,
+    ),
   };
-}
-
-function slotOf(id: string): number | undefined {
-  return /^#\d{1,15}$/.test(id) ? Number(id.slice(1)) : undefined;
-}
-
-function matcher({ log, role, id, outcome, slow }: Filter, nowMs: number): (story: Story) => boolean {
-  const slot = id === undefined ? undefined : slotOf(id);
-  const prefix = id === undefined ? undefined : parseProposalId(id);
-  const hasId = (story: Story): boolean => {
-    if (slot !== undefined) return story.first !== undefined && story.first <= slot && slot < story.first + story.count;
-    if (prefix === undefined) return false;
-    return idsOf(story).some(
-      ({ client, session, sequence }) =>
-        client.startsWith(prefix.client) &&
-        (prefix.session === undefined || (session === prefix.session && sequence === prefix.sequence)),
-    );
-  };
-  const msOf = (story: Story): number => tookOf(story) ?? (outcomeOf(story) === 'waiting' ? nowMs - story.atMs : 0);
-  const tookPart = (story: Story): boolean =>
-    find(story, ({ member }) => isOf(member, role)) !== undefined ||
-    story.records.some(({ proposer }) => isOf({ role: 'proposer', id: proposer }, role));
-  return (story) =>
-    (log === undefined || story.log === log) &&
-    (outcome === undefined || outcomeOf(story) === outcome) &&
-    (slow === undefined || msOf(story) >= slow) &&
-    (role === undefined || tookPart(story)) &&
-    (id === undefined || hasId(story));
 }

@@ -1,40 +1,63 @@
 /** A story as the page shows it: its row, its sentence, its lanes and its steps. */
-import { isUtf8 } from 'node:buffer';
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
-import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
+import type { TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { sameBallot } from '../../../../shared/paxos/ballot.ts';
-import { countText, showText } from '../../../../shared/ops/text.ts';
-import { stepName, stepOf } from '../../../../shared/ops/trace/words.ts';
+import { ROLE_ORDER, msText, nameOf, sentence, text } from '../../../../shared/ops/language.ts';
+import { ageText, countText } from '../../../../shared/ops/text.ts';
+import { deedOf, stepName } from '../../../../shared/ops/trace/words.ts';
 import type { StepKind } from '../../../../shared/ops/trace/words.ts';
-import { msText, sentence, text } from '../../../../shared/ops/language.ts';
-import type { Lane, Proposal, Row, Step } from '../../api/proposals.ts';
-import type { Role, Text } from '../../api/protocol.ts';
-import type { Joiner } from './joiner.ts';
-import {
-  eventsOf,
-  find,
-  idsOf,
-  isPartial,
-  outcomeOf,
-  roleOf,
-  recordOf,
-  refusalOf,
-  sameMember,
-  tookOf,
-} from './story.ts';
-import type { Story } from './story.ts';
-import { timelineOf } from './timeline.ts';
-import type { Timed } from './timeline.ts';
-import { logNameOf, memberNameOf, placeOf, toldOf } from './words.ts';
+import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
+import type { Lane, Outcome, Proposal, Row, Step } from '../../api/proposals.ts';
+import type { Text } from '../../api/protocol.ts';
+import type { Named } from './names.ts';
+import type { Witness } from './source.ts';
+import { startOf } from './stories.ts';
+import type { Seen, Story } from './stories.ts';
+import { awaited, causeOf, wholeOf } from './time.ts';
+import { logNameOf, memberNameOf, placeOf, rangeText, roleOf, sameMember, valueText } from './words.ts';
 
-const ROLES: readonly Role[] = ['proposer', 'acceptor', 'learner'];
-/** A difference of clocks below so many milliseconds is not worth a word. */
-const SKEW_MS_MIN = 2;
+const VERDICTS: Readonly<Record<Outcome, Pick<Row, 'health' | 'verdict'>>> = {
+  chosen: { health: 'good', verdict: text('chosen', '已选定') },
+  waiting: { health: 'warn', verdict: text('waiting', '等待中') },
+  refused: { health: 'bad', verdict: text('refused', '被拒绝') },
+  unknown: { health: 'bad', verdict: text('unknown', '结果未知') },
+};
+
+/** What is drawn where a step begins, and where it ends. */
+const MARKS: Partial<Record<Seen['kind'], readonly [StepKind | undefined, StepKind?]>> = {
+  proposed: ['propose'],
+  answered: ['propose', 'answered'],
+  quorum: ['prepare', 'quorum'],
+  promised: ['promise', 'fsync'],
+  chosen: ['accept', 'chosen'],
+  voted: ['vote', 'fsync'],
+  learned: [undefined, 'learned'],
+  applied: [undefined, 'applied'],
+  'no-op': [undefined, 'no-op'],
+  reproposed: [undefined, 'again'],
+  recovering: [undefined, 'recover'],
+  collision: [undefined, 'collision'],
+  rejected: [undefined, 'reject'],
+};
+/** The marks that a message leads to: the kind of the step that sent it, at the same ballot, and its mark. */
+const SENDERS: Partial<Record<StepKind, readonly [Seen['kind'], StepKind]>> = {
+  promise: ['quorum', 'prepare'],
+  quorum: ['promised', 'fsync'],
+  vote: ['chosen', 'accept'],
+  chosen: ['voted', 'fsync'],
+  learned: ['voted', 'fsync'],
+};
+
+interface Mark {
+  readonly kind: StepKind;
+  readonly step: Seen;
+  /** Milliseconds since the first. */
+  readonly ms: number;
+}
 
 export function inOrder<Member extends TraceMember>(members: Iterable<Member>): Member[] {
-  return [...members].sort((a, b) => ROLES.indexOf(roleOf(a)) - ROLES.indexOf(roleOf(b)) || a.id - b.id);
+  return [...members].sort((a, b) => ROLE_ORDER.indexOf(roleOf(a)) - ROLE_ORDER.indexOf(roleOf(b)) || a.id - b.id);
 }
 
 /** `wanted`: `acceptor`, `acceptor-2`, or undefined for all. */
@@ -42,208 +65,201 @@ export function isOf({ role, id }: TraceMember, wanted: string | undefined): boo
   return wanted === undefined || wanted === role || wanted === `${role}-${id}`;
 }
 
-export function rowOf(story: Story, key: string, role?: string): Row {
-  const { atMs, log } = story;
+function stepsOf({ steps }: Story, kind: Seen['kind']): Seen[] {
+  return steps.filter((step) => step.kind === kind);
+}
+
+export function isPartial(story: Story): boolean {
+  return story.outcome === 'chosen' && (stepsOf(story, 'chosen').length === 0 || stepsOf(story, 'voted').length === 0);
+}
+
+function marksOf(story: Story, role: string | undefined): Mark[] {
+  const marks = [...awaited(story), ...story.steps].flatMap((step): Mark[] => {
+    const [begins, ends] = step.kind === 'quorum' && step.phase !== 'prepare' ? [] : (MARKS[step.kind] ?? []);
+    // A recording may not tell when a proposal came.
+    const isKnown = begins !== undefined && (step.ms > 0 || step.kind !== 'answered');
+    const kind = begins === 'propose' && step.kind === 'answered' && step.peer !== undefined ? 'forward' : begins;
+    const first = isKnown && kind !== undefined ? [{ kind, step, ms: startOf(step) }] : [];
+    return ends === undefined ? first : [...first, { kind: ends, step, ms: step.wallMs }];
+  });
+  const start = Math.min(...marks.map(({ ms }) => ms));
+  const own = marks.filter(({ step }) => isOf(step.member, role)).sort((a, b) => a.ms - b.ms);
+  return own.map((mark) => ({ ...mark, ms: Math.round((mark.ms - start) * 1_000) / 1_000 }));
+}
+
+export function rowOf(story: Story, named: Named = {}, role?: string): Row {
+  const { key, atMs, log, outcome } = story;
   const strip = { proposer: [] as number[], acceptor: [] as number[], learner: [] as number[] };
-  for (const { event, ms } of timelineOf(eventsOf(story)).timed)
-    if (isOf(event.member, role) && shapeOf(event) !== 'arrival') strip[roleOf(event.member)].push(rounded(ms));
-  const about = { key, atMs, log, logName: logNameOf(log), slots: slotsOf(story), what: whatOf(story) };
-  return { ...about, ...verdictOf(story), tookMs: tookOf(story), strip, isPartial: isPartial(story) };
+  for (const { step, ms } of marksOf(story, role)) strip[roleOf(step.member)].push(ms);
+  const about = {
+    key,
+    atMs,
+    log,
+    logName: logNameOf(log),
+    slots: slotsOf(story),
+    what: named.what ?? whatOf(story, named.why),
+  };
+  const time = { tookMs: wholeOf(story)?.ms, cause: causeOf(story), strip };
+  return { ...about, writes: named.writes, outcome, ...VERDICTS[outcome], ...time, isPartial: isPartial(story) };
 }
 
-export function proposalOf(story: Story, key: string, known: Joiner['members'], role?: string): Proposal {
-  const timeline = timelineOf(eventsOf(story));
-  const timed = timeline.timed.filter(({ event }) => isOf(event.member, role));
+export function proposalOf(
+  story: Story,
+  named: Named | undefined,
+  members: readonly Witness[],
+  role?: string,
+): Proposal {
+  const marks = marksOf(story, role);
   // It may have steps of a member that has left since.
-  const seen = timed.map(({ event: { member } }) => [memberShort(member), { ...member, isFollowed: false }] as const);
-  const lanes = inOrder(new Map([...seen, ...known]).values())
+  const all = [...marks.map(({ step }) => ({ ...step.member, isAnswering: false, sinceMs: 0 })), ...members];
+  const lanes = inOrder(new Map(all.map((member) => [memberShort(member), member])).values())
     .filter((member) => isOf(member, role))
-    .map(({ isFollowed, ...member }): Lane => {
-      const isEmpty = !timed.some(({ event }) => sameMember(event.member, member));
-      const why = isFollowed ? text('no step seen', '未见到步骤') : text('not reached now', '当前无法连接');
-      return { role: roleOf(member), id: member.id, remark: isEmpty ? why : undefined };
+    .map((member): Lane => {
+      const isEmpty = !marks.some(({ step }) => sameMember(step.member, member));
+      return { role: roleOf(member), id: member.id, remark: isEmpty ? remarkOf(member, story) : undefined };
     });
-  const caveats = timeline.moved.filter(({ ms }) => Math.abs(ms) >= SKEW_MS_MIN).map(skewOf);
-  if (isPartial(story))
-    caveats.unshift(
-      text(
-        'Steps may be missing: the console did not get every event. A missing mark is not a lost message.',
-        '步骤可能不全：控制台没有收到全部事件。缺少标记并不表示消息丢失。',
-      ),
-    );
-  const ids = [...new Set(idsOf(story).map((id) => formatProposalId(id)))];
-  const steps = timed.map((each, at) => drawn(each, timed.slice(0, at), lanes));
-  return { row: rowOf(story, key, role), sentence: sentenceOf(story), caveats, lanes, steps, ids };
-}
-
-function skewOf({ member, ms }: { member: TraceMember; ms: number }): Text {
-  const [who, by] = [memberNameOf(member), msText(Math.abs(ms))];
-  return sentence(
-    `the clock of ${who.en} is about ${by} ${ms > 0 ? 'behind' : 'ahead'}; its lane is moved by that`,
-    `${who.zh}的时钟${ms > 0 ? '慢' : '快'}了约 ${by}，它的泳道已相应平移`,
+  const partial = text(
+    'Some steps are not known. A missing mark is not a lost message.',
+    '有些步骤无从得知。缺少标记并不表示消息丢失。',
   );
-}
-
-function drawn({ event, ms, sent }: Timed, earlier: readonly Timed[], lanes: readonly Lane[]): Step {
-  const kind = stepOf(event) as StepKind;
-  const shape = shapeOf(event);
-  const before = earlier.findLast(
-    (each) => sameMember(each.event.member, event.member) && (shape === 'arrival' || shapeOf(each.event) !== 'arrival'),
-  );
-  const from = earlier.findIndex((each) => each.event === sent);
+  const proposal = story.steps.find((step) => step.proposal !== undefined)?.proposal;
   return {
-    lane: lanes.findIndex((lane) => sameMember(lane, event.member)),
-    name: stepName(kind),
-    told: toldOf(kind, event),
-    shape,
-    ms: rounded(ms),
-    afterMs: before === undefined ? undefined : rounded(ms - before.ms),
-    from: from < 0 ? undefined : from,
+    row: rowOf(story, named, role),
+    sentence: sentenceOf(story),
+    caveats: [...(isPartial(story) ? [partial] : []), ...promisesOf(story)],
+    lanes,
+    steps: marks.map((mark, at) => drawn(mark, marks.slice(0, at), lanes)),
+    id: named?.id ?? (proposal && formatProposalId(proposal)),
   };
 }
 
-function shapeOf(event: Traced): Step['shape'] {
-  const kind = stepOf(event);
-  if (event.kind === 'received')
-    return kind === 'accept' || kind === 'prepare' || kind === 'ask' || kind === 'forward' ? 'step' : 'arrival';
-  if (kind === 'reject' || kind === 'collision' || event.word === 'refused') return 'trouble';
-  if (kind === 'chosen' || kind === 'applied' || kind === 'answered') return 'goal';
-  return kind === 'fsync' ? 'disk' : 'step';
+function remarkOf({ isAnswering, sinceMs }: Witness, { atMs }: Story): Text {
+  if (!isAnswering) return text('does not answer', '没有应答');
+  return sinceMs > atMs ? text('does not remember that time', '不记得那段时间') : text('no step', '没有步骤');
 }
 
-function rounded(ms: number): number {
-  return Math.max(0, Math.round(ms * 1_000) / 1_000);
+function drawn({ kind, step, ms }: Mark, earlier: readonly Mark[], lanes: readonly Lane[]): Step {
+  const before = earlier.findLast((each) => sameMember(each.step.member, step.member));
+  const [sender, sent] = SENDERS[kind] ?? [];
+  const isTrouble =
+    kind === 'reject' ||
+    kind === 'collision' ||
+    (kind === 'answered' && step.word === 'refused') ||
+    (kind === 'quorum' && step.word !== 'reached');
+  const isGoal = kind === 'chosen' || kind === 'applied' || kind === 'answered';
+  return {
+    lane: lanes.findIndex((lane) => sameMember(lane, step.member)),
+    name: stepName(kind),
+    told: deedOf(kind, step),
+    shape: isTrouble ? 'trouble' : isGoal ? 'goal' : kind === 'fsync' ? 'disk' : 'step',
+    ms,
+    afterMs: before && ms - before.ms,
+    from: earlier.flatMap((each, at) =>
+      each.kind === sent && each.step.kind === sender && atOneBallot(each.step, step) ? [at] : [],
+    ),
+  };
+}
+
+function atOneBallot(a: Seen, b: Seen | undefined): boolean {
+  return a.ballot !== undefined && b?.ballot !== undefined && sameBallot(a.ballot, b.ballot);
 }
 
 function slotsOf({ first, count }: Story): string {
-  if (first === undefined) return '';
-  return count === 1 ? String(first) : `${first}–${first + count - 1}`;
+  return first === undefined ? '' : rangeText(first, first + count - 1);
 }
 
-function has(story: Story, kind: StepKind): boolean {
-  return find(story, (event) => stepOf(event) === kind) !== undefined;
-}
-
-function whatOf(story: Story): Text {
-  const { count, log } = story;
-  if (has(story, 'no-op')) return text('no-op', '空操作');
-  if (count > 1) return text(`${count} proposals`, `${count} 个提案`);
-  if (recordOf(story)?.isSession ?? find(story, ({ word }) => word === 'session') !== undefined)
-    return text('opens a session', '打开会话');
-  // The values of a store are not for everybody who may open the console.
-  if (isStoreLog(log)) return text('a command', '一条命令');
-  const values = [...story.steps.values()].flatMap(({ value }) => (value === undefined ? [] : [Buffer.from(value)]));
-  const [value] = values;
-  if (value === undefined) return text('a proposal', '一个提案');
-  if (values.some((other) => !other.equals(value))) return text('competing values', '相互竞争的值');
-  return text(isUtf8(value) ? `“${showText(value.toString())}”` : `0x${value.toString('hex', 0, 16)}`);
-}
-
-function verdictOf(story: Story): Pick<Row, 'outcome' | 'health' | 'verdict'> {
-  const outcome = outcomeOf(story);
-  if (outcome === 'waiting') return { outcome, health: 'warn', verdict: text('waiting', '等待中') };
-  if (outcome === 'refused') return { outcome, health: 'bad', verdict: text('refused', '被拒绝') };
-  if (outcome === 'chosen') {
-    const verdict = has(story, 'collision') ? text('recovered', '冲突后选定') : text('chosen', '已选定');
-    return { outcome, health: 'good', verdict };
+function whatOf(story: Story, why: Text | undefined): Text {
+  const { count, log, revisions } = story;
+  if (revisions !== undefined) {
+    const range = rangeText(revisions.first, revisions.last);
+    return text(`rev. ${range}${why ? `: ${why.en}` : ''}`, `修订号 ${range}${why ? `：${why.zh}` : ''}`);
   }
-  if (story.isOvertaken === true) return { outcome, health: 'warn', verdict: text('overtaken', '被取代') };
-  return (recordOf(story) ?? refusalOf(story)) === undefined
-    ? { outcome, health: 'unknown', verdict: text('end not seen', '未见结局') }
-    : { outcome, health: 'bad', verdict: text('unknown', '结果未知') };
+  if (stepsOf(story, 'no-op').length > 0) return text('no-op', '空操作');
+  if (story.isUpkeep === true) return text('changes no key', '未改动任何键');
+  // A recording may have the values of a store, which are not for everybody who may open the console.
+  if (isStoreLog(log)) return text(count > 1 ? `${count} commands` : 'a command', `${count} 条命令`);
+  if (count > 1) return text(`${count} proposals`, `${count} 个提案`);
+  const value = stepsOf(story, 'chosen')[0]?.value;
+  return value === undefined ? text('a proposal', '一个提案') : valueText(value);
+}
+
+/** The step that names the ballot at which it was chosen. */
+function decisive(story: Story): Seen | undefined {
+  return stepsOf(story, 'chosen')[0] ?? stepsOf(story, 'learned')[0];
+}
+
+function membersOf(steps: readonly Seen[]): TraceMember[] {
+  return [...new Map(steps.map(({ member }) => [memberShort(member), member])).values()];
+}
+
+/** Where its phase 1 is, if that is not drawn. */
+function promisesOf(story: Story): Text[] {
+  const step = decisive(story);
+  if (step?.ballot === undefined || step.ballot.round === 0 || awaited(story).length > 0) return [];
+  const ballot = formatBallot(step.ballot);
+  const promised = story.promises.filter((each) => each.kind === 'promised' && atOneBallot(each, step));
+  if (promised.length === 0)
+    return [sentence(`the promises for ballot ${ballot} are no longer known`, `编号 ${ballot} 的承诺已无从得知`)];
+  const who = nameOf(...membersOf(promised).map((member) => ({ role: roleOf(member), id: member.id })));
+  const agoMs = story.atMs - Math.min(...promised.map(({ wallMs }) => wallMs));
+  const ago = agoMs < 60_000 ? msText(Math.max(0, agoMs)) : ageText(agoMs);
+  return [
+    sentence(
+      `${who.en} promised ballot ${ballot}, from ${ago} earlier on. One promise serves all later slots`,
+      `${who.zh} 自 ${ago} 之前起承诺了编号 ${ballot}。一次承诺适用于之后的所有槽位`,
+    ),
+  ];
 }
 
 function sentenceOf(story: Story): Text {
-  if (story.isChosen) return chosenSentence(story);
-  const [log, record, refusal] = [placeOf(story.log), recordOf(story), refusalOf(story)];
-  const proposer = record?.proposer ?? find(story, ({ member }) => member.role === 'proposer')?.member.id;
-  const who =
-    proposer === undefined ? text('a proposer', '某个提议者') : memberNameOf({ role: 'proposer', id: proposer });
-  if (story.isOvertaken === true)
+  const [step] = story.steps;
+  if (story.outcome === 'chosen' || step === undefined) return chosenSentence(story);
+  const [who, log, waited] = [memberNameOf(step.member), placeOf(story.log), msText(step.ms)];
+  if (story.outcome === 'waiting')
     return sentence(
-      `${who.en} asked for votes in slot ${slotsOf(story)} of ${log.en}, but a higher ballot took over. It was not seen to be chosen at its own ballot; other rows show what became of the slots`,
-      `${who.zh}为${log.zh}的槽位 ${slotsOf(story)} 请求了投票，但被更高的编号取代。未见它以自己的编号被选定；这些槽位的结果见其他行`,
+      `${who.en} has ${countText(story.count, 'proposal')} for ${log.en} without an answer, for up to ${waited}`,
+      `${who.zh}有 ${story.count} 个发往${log.zh}的提案尚无答复，最长已等待 ${waited}`,
     );
-  const why = record?.message ?? refusal?.why;
-  if (why !== undefined) {
-    const outcome = {
-      none: text(', and it had no effect', '，它没有生效'),
-      unknown: text(', but it may still be chosen', '，但它仍可能被选定'),
-      untold: text(''),
-    }[record?.outcome ?? 'untold'];
-    return sentence(
-      `${who.en} gave it up in ${log.en}${outcome.en}: ${why}`,
-      `${who.zh}在${log.zh}中放弃了它${outcome.zh}：${why}`,
-    );
-  }
-  if (isPartial(story))
-    return sentence(
-      `it was proposed in ${log.en}, and the console did not see what became of it`,
-      `它被提议到${log.zh}，控制台没有看到它的结局`,
-    );
-  if (story.first === undefined)
-    return sentence(
-      `${who.en} took it for ${log.en}, and no leader was seen to give it a slot`,
-      `${who.zh}收到了这个发往${log.zh}的提案，尚未见到领导者给它分配槽位`,
-    );
-  const votes = votersOf(story);
+  const effect =
+    story.outcome === 'refused'
+      ? text('and it had no effect', '它没有生效')
+      : text('but it may still be chosen', '但它仍可能被选定');
   return sentence(
-    `${who.en} asked for votes in slot ${slotsOf(story)} of ${log.en}, and it waits for a quorum, with ${countText(votes, 'vote')} seen`,
-    `${who.zh}为${log.zh}的槽位 ${slotsOf(story)} 请求了投票，已见到 ${votes} 票，仍在等待法定人数`,
+    `${who.en} gave it up in ${log.en}, ${effect.en}: ${step.why}`,
+    `${who.zh}在${log.zh}中放弃了它，${effect.zh}：${step.why}`,
   );
-}
-
-/** The acceptors that were seen to vote at the ballot that was chosen, or else at the last one. */
-function votersOf(story: Story): number {
-  const events = [...story.steps.values()];
-  const { ballot } =
-    find(story, ({ kind }) => kind === 'chosen') ?? events.findLast(({ message }) => message === 'accept') ?? {};
-  const votes = events.filter(
-    (event) => stepOf(event) === 'vote' && ballot !== undefined && sameBallot(event.ballot ?? ballot, ballot),
-  );
-  return new Set(votes.map((event) => memberShort(event.kind === 'received' ? event.peer : event.member))).size;
 }
 
 function chosenSentence(story: Story): Text {
-  const [log, slots, took] = [placeOf(story.log), slotsOf(story), tookOf(story)];
-  const isOne = story.count === 1;
-  const subject = has(story, 'no-op')
-    ? text('a no-op was', '空操作')
-    : text(isOne ? 'it was' : `${story.count} proposals were`, isOne ? '它' : `${story.count} 个提案`);
-  const cause = detourOf(story);
+  const [log, slots, whole] = [placeOf(story.log), slotsOf(story), wholeOf(story)];
+  const subject =
+    story.count === 1
+      ? text('it was chosen in slot', '它')
+      : text(`${story.count} proposals were chosen in slots`, `${story.count} 个提案`);
   const parts = [
-    text(
-      `${cause.en}${subject.en} chosen in slot${isOne ? '' : 's'} ${slots} of ${log.en}`,
-      `${cause.zh}${subject.zh}在${log.zh}的槽位 ${slots} 被选定`,
-    ),
+    detourOf(story),
+    text(`${subject.en} ${slots} of ${log.en}`, `${subject.zh}在${log.zh}的槽位 ${slots} 被选定`),
   ];
-  // Counts of steps would be too low where events are missing.
-  const votes = isPartial(story) ? 0 : votersOf(story);
-  const applied = isPartial(story) ? 0 : eventsOf(story).filter(({ kind }) => kind === 'applied').length;
+  // Counts would be too low where steps are missing.
+  const votes = isPartial(story)
+    ? 0
+    : membersOf(stepsOf(story, 'voted').filter((vote) => atOneBallot(vote, decisive(story)))).length;
+  const applied = isPartial(story) ? 0 : membersOf(stepsOf(story, 'applied')).length;
   if (votes > 0) parts.push(text(` with ${countText(votes, 'vote')}`, `，得到 ${votes} 票`));
   if (applied > 0) parts.push(text(`, applied by ${countText(applied, 'learner')}`, `，已由 ${applied} 个学习者应用`));
-  if (took !== undefined) parts.push(text(`, and answered after ${msText(took)}`, `，${msText(took)} 后得到答复`));
-  if (story.records.some(({ othersValue }) => othersValue)) parts.push(text('; another value lost', '；另一个值落选'));
+  if (whole?.kind === 'answered')
+    parts.push(text(`, and answered after ${msText(whole.ms)}`, `，${msText(whole.ms)} 后得到答复`));
   return sentence(parts.map(({ en }) => en).join(''), parts.map(({ zh }) => zh).join(''));
 }
 
 /** What made its way longer than usual. */
 function detourOf(story: Story): Text {
-  if (has(story, 'collision')) return text('after a collision, ', '发生冲突之后，');
-  const leader = eventsOf(story).findLast(({ kind }) => kind === 'leader');
-  if (leader !== undefined)
-    return text(
-      `after ${memberNameOf(leader.member).en} became the leader, `,
-      `${memberNameOf(leader.member).zh}成为领导者之后，`,
-    );
-  const reject = find(story, ({ kind, message }) => kind === 'sent' && message === 'reject');
-  if (reject !== undefined)
-    return text(
-      `despite a reject by ${memberNameOf(reject.member).en}, `,
-      `尽管${memberNameOf(reject.member).zh}拒绝过，`,
-    );
-  const forward = find(story, ({ kind, message }) => kind === 'sent' && message === 'forward');
-  if (forward?.peer === undefined) return text('');
-  const [from, to] = [memberNameOf(forward.member), memberNameOf(forward.peer)];
-  return text(`passed by ${from.en} to ${to.en}, `, `经${from.zh}转发给${to.zh}，`);
+  if (stepsOf(story, 'collision').length > 0) return text('after a collision, ', '发生冲突之后，');
+  const leader = awaited(story).findLast(({ kind, word }) => kind === 'leader' && word === 'taken');
+  const forwarded = stepsOf(story, 'answered').find(({ peer }) => peer !== undefined);
+  const step = leader ?? forwarded;
+  if (step === undefined) return text('');
+  const [who, from] = [memberNameOf(step.member), memberNameOf(step.peer ?? step.member)];
+  if (step === leader) return text(`after ${who.en} became the leader, `, `${who.zh}成为领导者之后，`);
+  return text(`passed by ${from.en} to ${who.en}, `, `经${from.zh}转发给${who.zh}，`);
 }

@@ -1,108 +1,156 @@
-/** The stories that the server holds: the newest ones, and those that somebody has stopped at. */
-import { Steps } from './story.ts';
-import type { Story } from './story.ts';
-import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
+/** Joins the members' steps into stories: by their log and slot, and phase 1 by its ballot. The order in which they came has no say. */
+import { partitionPoint } from '../../../../shared/base/search.ts';
+import { memberShort } from '../../../../shared/client/trace.ts';
+import type { Traced } from '../../../../shared/client/trace.ts';
+import { isStoreLog } from '../../../../shared/machine/stores.ts';
+import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
+import type { TraceStep } from '../../../../shared/wire/codec/trace.ts';
+import type { Outcome } from '../../api/proposals.ts';
 
-/** Limit for stories that outlast the newest ones because a link may name them. */
-const KEPT_MAX = 300;
+/** A step, and its member. `wallMs` is its end. */
+export type Seen = TraceStep & Pick<Traced, 'member' | 'wallMs'>;
 
-export class Stories {
-  /** By number, the oldest first. */
-  readonly #newest: BoundedMap<number, Story>;
-  readonly #kept = new BoundedMap<number, Story>(KEPT_MAX);
-  /** Those of the newest that have slots, by log and in the order of their slots. */
-  readonly #slots = new Map<string, Story[]>();
-  #last = 0;
-
-  constructor(max: number) {
-    this.#newest = new BoundedMap(max, (oldest) => this.#unlist(oldest));
-  }
-
-  /** The number of the newest story; 0 before the first. */
-  get last(): number {
-    return this.#last;
-  }
-
-  /** Number of stories that have left the newest ones. */
-  get forgotten(): number {
-    return this.#last - this.#newest.size;
-  }
-
-  get(number: number): Story | undefined {
-    const story = this.#newest.get(number) ?? this.#kept.get(number);
-    return story?.movedTo ?? story;
-  }
-
-  /** The oldest first. */
-  all(): Story[] {
-    const older = [...this.#kept.values()].filter(({ number }) => !this.#newest.has(number));
-    older.sort((a, b) => a.number - b.number);
-    return [...older, ...this.#newest.values()].filter(({ movedTo }) => movedTo === undefined);
-  }
-
-  keep(story: Story): void {
-    this.#kept.delete(story.number);
-    this.#kept.set(story.number, story);
-  }
-
-  add(about: Pick<Story, 'log' | 'first' | 'count' | 'atMs' | 'hasGap' | 'isOvertaken'>): Story {
-    const story = { ...about, number: ++this.#last, steps: new Steps(), rounds: [], records: [], isChosen: false };
-    this.#newest.set(story.number, story);
-    if (story.first === undefined || story.isOvertaken === true) return story;
-    const ofLog = this.#slots.get(story.log) ?? [];
-    ofLog.splice(indexOf(ofLog, story.first), 0, story);
-    this.#slots.set(story.log, ofLog);
-    return story;
-  }
-
-  /** Frees its slots for other stories. */
-  overtake(story: Story): void {
-    this.#unlist(story);
-    story.isOvertaken = true;
-  }
-
-  #unlist({ log, first, isOvertaken }: Story): void {
-    if (first === undefined || isOvertaken === true) return;
-    const ofLog = this.#slots.get(log) ?? [];
-    ofLog.splice(indexOf(ofLog, first), 1);
-    if (ofLog.length === 0) this.#slots.delete(log);
-  }
-
-  /** Those that have some of the slots [first, first + count). */
-  within(log: string, first: number, count: number): Story[] {
-    const ofLog = this.#slots.get(log) ?? [];
-    const from = indexOf(ofLog, first);
-    let to = from;
-    while ((ofLog[to]?.first ?? Infinity) < first + count) to++;
-    return ofLog.slice(from, to);
-  }
-
-  /** The same, with new stories for the slots that have none. */
-  cover(about: Pick<Story, 'log' | 'count' | 'atMs' | 'hasGap'> & { readonly first: number }): Story[] {
-    const end = about.first + about.count;
-    const found = this.within(about.log, about.first, about.count);
-    const added: Story[] = [];
-    let next = about.first;
-    for (const { first = 0, count } of [...found, { first: end, count: 0 }]) {
-      if (first > next) added.push(this.add({ ...about, first: next, count: first - next }));
-      next = first + count;
-    }
-    return [...found, ...added];
-  }
-
-  highest(log: string): Story | undefined {
-    return this.#slots.get(log)?.at(-1);
-  }
+export interface Story {
+  readonly key: string;
+  readonly log: string;
+  /** The slots [first, first + count); without a slot, `count` proposals. */
+  readonly first: number | undefined;
+  readonly count: number;
+  readonly atMs: number;
+  readonly outcome: Outcome;
+  readonly steps: readonly Seen[];
+  /** Phase 1 of the ballots of those steps, however long ago. */
+  readonly promises: readonly Seen[];
+  /** Of a store: those that it has made. */
+  readonly revisions?: { readonly first: number; readonly last: number } | undefined;
+  /** A slot of a store that has changed no key. */
+  readonly isUpkeep?: boolean;
+  /** The slots from this one up to `first` have no story. */
+  readonly gapFrom?: number | undefined;
 }
 
-/** The index of the first story that has this slot or a higher one. */
-function indexOf(sorted: readonly Story[], slot: number): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const { first = 0, count } = sorted[middle] as Story;
-    if (first + count <= slot) low = middle + 1;
-    else high = middle;
+export interface Past {
+  /** The oldest first. */
+  readonly stories: readonly Story[];
+  /** The steps that are about a whole log or member, and collisions. */
+  readonly others: readonly Seen[];
+}
+
+/** Limit for the steps of what waits, and for those of a phase 1. */
+const STEPS_MAX = 60;
+
+/** `waiting`: what the proposers say has no answer now. Nothing else is ever shown as waiting. */
+export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
+  const logs = grouped(steps, ({ log }) => log);
+  const stories: Story[] = [];
+  const others: Seen[] = [];
+  for (const log of new Set([...logs.keys(), ...waiting.map((step) => step.log)])) {
+    const all = logs.get(log) ?? [];
+    const whole = all.filter(({ first, kind }) => first === undefined && kind !== 'answered');
+    const slotted = all.filter(({ first }) => first !== undefined);
+    const chosen = chosenIn(log, slotted, grouped(whole, ballotKey));
+    const end = Number(chosen.at(-1)?.first ?? 0) + (chosen.at(-1)?.count ?? 0);
+    for (const story of chosen) stories.push(story);
+    for (const step of all) {
+      if (step.word === 'refused') stories.push(withoutSlot(step, step.outcome === 'none' ? 'refused' : 'unknown'));
+      else if (step.first === undefined || step.kind === 'collision') others.push(step);
+    }
+    for (const step of waiting.filter((each) => each.log === log)) {
+      const open = slotted.filter(({ first = 0 }) => first >= end).slice(-STEPS_MAX);
+      const promises = whole.filter(({ wallMs }) => wallMs >= startOf(step)).slice(-STEPS_MAX);
+      stories.push({ ...withoutSlot(step, 'waiting'), steps: [step, ...open], promises });
+    }
   }
-  return low;
+  return { stories: stories.sort((a, b) => a.atMs - b.atMs), others: others.sort((a, b) => a.wallMs - b.wallMs) };
+}
+
+function withoutSlot(step: Seen, outcome: Outcome): Story {
+  const { log, count, member, sequence } = step;
+  const key = `${memberShort(member)}-${outcome === 'waiting' ? outcome : sequence}@${log}`;
+  return {
+    key,
+    log,
+    first: undefined,
+    count: Math.max(1, count),
+    atMs: startOf(step),
+    outcome,
+    steps: [step],
+    promises: [],
+  };
+}
+
+/** Members group slots in their own ways, so the log is cut wherever one of them says that chosen slots begin or end. */
+function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<string, Seen[]>): Story[] {
+  const proofs = slotted.filter(provesChosen);
+  const cuts = [...new Set(proofs.flatMap(({ first = 0, count }) => [first, first + count]))].sort((a, b) => a - b);
+  const parts = cuts.map((): Seen[] => []);
+  for (const step of slotted) {
+    const { first = 0, count } = step;
+    const from = Math.max(0, partitionPoint(cuts, (cut) => cut <= first) - 1);
+    for (let at = from; (cuts[at] ?? Infinity) < first + count; at++) parts[at]?.push(step);
+  }
+  const lastApplied = proofs.reduce(
+    (last, { kind, first = 0 }) => (kind === 'applied' ? Math.max(last, first) : last),
+    0,
+  );
+  let next = 0;
+  return parts.slice(0, -1).flatMap((all, at): Story[] => {
+    const steps = withoutLostVotes(all);
+    // A learner that catches up applies old slots now, so its steps alone make no story.
+    if (!steps.some(provesChosen) || steps.every(({ kind }) => kind === 'learned' || kind === 'applied')) return [];
+    const [first = 0, end = 0] = cuts.slice(at, at + 2);
+    const gapFrom = next < first ? next : undefined;
+    next = end;
+    const applied = steps.find(({ kind }) => kind === 'applied');
+    const revisions = applied?.revisions
+      ? { first: applied.revision - applied.revisions + 1, last: applied.revision }
+      : undefined;
+    // What opens a session or is a no-op is learned, but the store never sees it.
+    const isPassed = applied === undefined && first < lastApplied && steps.some(({ kind }) => kind === 'learned');
+    const isUpkeep = isStoreLog(log) && (isPassed || (applied?.revisions === 0 && applied.revision > 0));
+    const promises = [...new Set(steps.map(ballotKey))].flatMap((key) => (key === '' ? [] : (rounds.get(key) ?? [])));
+    const atMs = steps.reduce((least, step) => Math.min(least, startOf(step)), Infinity);
+    const about = { key: `${first}@${log}`, log, first, count: end - first, atMs, revisions, isUpkeep, gapFrom };
+    return [{ ...about, outcome: 'chosen', steps, promises: promises.slice(0, STEPS_MAX) }];
+  });
+}
+
+/** A vote at another ballot may be for a value that lost the slot, unless a proposer has taken such votes up. */
+function withoutLostVotes(steps: Seen[]): Seen[] {
+  if (steps.some(({ kind }) => kind === 'reproposed' || kind === 'collision' || kind === 'recovering')) return steps;
+  const ballots = steps.filter(provesChosen).map(({ ballot }) => ballot);
+  const isAt = ({ ballot }: Seen): boolean => ballots.some((each) => each && ballot && sameBallot(each, ballot));
+  return steps.filter((step) => step.kind !== 'voted' || isAt(step));
+}
+
+function provesChosen({ kind }: Seen): boolean {
+  return kind === 'chosen' || kind === 'learned' || kind === 'applied' || kind === 'answered';
+}
+
+function ballotKey({ ballot }: Seen): string {
+  return ballot === undefined ? '' : formatBallot(ballot);
+}
+
+function grouped(steps: Iterable<Seen>, keyOf: (step: Seen) => string): Map<string, Seen[]> {
+  const groups = new Map<string, Seen[]>();
+  for (const step of steps) if (groups.get(keyOf(step))?.push(step) === undefined) groups.set(keyOf(step), [step]);
+  return groups;
+}
+
+export function startOf({ wallMs, ms }: Seen): number {
+  return wallMs - ms;
+}
+
+export function hasSlot({ first = NaN, count }: Story, slot: number): boolean {
+  return first <= slot && slot < first + count;
+}
+
+export function hasRevision({ revisions }: Story, revision: number): boolean {
+  return revisions !== undefined && revisions.first <= revision && revision <= revisions.last;
+}
+
+/** By the key of a row. A slot is found in whichever story has it now. */
+export function storyAt({ stories }: Past, key: string): Story | undefined {
+  const [, slot, log] = /^(\d+)@(.*)$/s.exec(key) ?? [];
+  return stories.find((story) => story.key === key || (story.log === log && hasSlot(story, Number(slot))));
 }

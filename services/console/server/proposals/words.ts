@@ -3,9 +3,18 @@ import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import { showName } from '../../../../shared/ops/text.ts';
 import { deedOf } from '../../../../shared/ops/trace/words.ts';
-import type { StepKind } from '../../../../shared/ops/trace/words.ts';
 import { ROLES_ZH, sentence, text } from '../../../../shared/ops/language.ts';
-import type { Health, Text } from '../../api/protocol.ts';
+import type { Health, Role, Text } from '../../api/protocol.ts';
+import { PREVIEW_BYTES, keyText } from '../store/bytes.ts';
+
+/** No client reports steps. */
+export function roleOf({ role }: TraceMember): Role {
+  return role as Role;
+}
+
+export function sameMember(a: TraceMember, b: TraceMember): boolean {
+  return a.role === b.role && a.id === b.id;
+}
 
 export function memberNameOf({ role, id }: TraceMember): Text {
   return id === 0 ? text(`the ${role}s`, `各${ROLES_ZH[role]}`) : text(`${role} ${id}`, `${ROLES_ZH[role]} ${id} `);
@@ -25,11 +34,13 @@ export function placeOf(log: string): Text {
   return isStoreLog(log) ? text(en, zh) : text(`log ${en}`, `日志 ${zh} `);
 }
 
-export function toldOf(kind: StepKind, event: Traced): Text {
-  const { en, zh } = deedOf(kind, event);
-  if (event.kind !== 'received') return text(en, zh);
-  const from = memberNameOf(event.peer);
-  return text(`hears that ${from.en} ${en}`, `得知${from.zh}${zh}`);
+/** `17` or `17–20` */
+export function rangeText(first: number, last: number): string {
+  return first === last ? String(first) : `${first}–${last}`;
+}
+
+export function valueText(value: Uint8Array): Text {
+  return text(`“${keyText(value.subarray(0, PREVIEW_BYTES))}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
 }
 
 /** For an event that people want to hear of, whatever proposal it belongs to. */

@@ -1,0 +1,54 @@
+/** The changes of keys that a slot of a store has made. */
+import type { VNode } from 'preact';
+import type { Row, Write } from '../../api/proposals.ts';
+import { linkTo } from '../address.ts';
+import { t } from '../language.ts';
+import { count } from '../units.ts';
+
+type Listed = NonNullable<Row['writes']>;
+
+/** `put greeting rev. 17`. `link`: where its key leads. */
+function Change({
+  write: { key, isCut, deleted, revision },
+  link,
+}: {
+  readonly write: Write;
+  readonly link?: string | undefined;
+}): VNode {
+  const name = <bdi class="mono">{isCut || deleted > 1 ? `${key}…` : key}</bdi>;
+  const many = deleted > 1 ? t(`${count(deleted)} keys, `, `${count(deleted)} 个键，`) : '';
+  return (
+    <span class="proposals-write">
+      <span>{deleted > 0 ? t('delete', '删除') : t('put', '写入')}</span>{' '}
+      {link === undefined ? name : <a href={link}>{name}</a>}{' '}
+      <span class="muted">{many + t(`rev. ${revision}`, `修订号 ${revision}`)}</span>
+    </span>
+  );
+}
+
+/** For a row: the newest, and whether there are more. */
+export function FirstWrite({ writes: { list, hasMore } }: { readonly writes: Listed }): VNode {
+  const [write, ...rest] = list;
+  return (
+    <span class="proposals-write">
+      {write !== undefined && <Change write={write} />}{' '}
+      {rest.length > 0 && <span class="muted">{hasMore ? t('and more', '等') : `+${rest.length}`}</span>}
+    </span>
+  );
+}
+
+/** Each leads to the value that it put, or deleted. */
+export function Writes({ writes: { store, list, hasMore } }: { readonly writes: Listed }): VNode {
+  const linkOf = ({ key, isCut, deleted, revision }: Write): string | undefined =>
+    isCut || deleted > 1 ? undefined : linkTo('store', { store, key, rev: String(revision - deleted) });
+  return (
+    <ol class="proposals-writes">
+      {list.map((write) => (
+        <li key={`${write.revision} ${write.key}`}>
+          <Change write={write} link={linkOf(write)} />
+        </li>
+      ))}
+      {hasMore && <li class="muted">{t('and more', '还有更多')}</li>}
+    </ol>
+  );
+}

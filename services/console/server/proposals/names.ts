@@ -1,0 +1,207 @@
+/**
+ * What stories are about, asked for when a page shows them. A store names its keys, and only those that the console's user may read.
+ * A learner reads the value of any other log. One for each feed.
+ */
+import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
+import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { clientHeader } from '../../../../shared/client/client.ts';
+import { connect } from '../../../../shared/client/index.ts';
+import type { SynodClient } from '../../../../shared/client/index.ts';
+import { formatProposalId, parseProposalId } from '../../../../shared/client/proposal-id.ts';
+import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
+import type { StoreEntry } from '../../../../shared/machine/stores.ts';
+import { quoted, sentence, text } from '../../../../shared/ops/language.ts';
+import { ask, untilInterrupted } from '../../../../shared/ops/reach.ts';
+import { listedBy } from '../../../../shared/ops/store/served.ts';
+import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { Row } from '../../api/proposals.ts';
+import type { Text } from '../../api/protocol.ts';
+import type { Setting } from '../route.ts';
+import { keyBytes, keyText } from '../store/bytes.ts';
+import { Stores, explained } from '../store/stores.ts';
+import type { Story } from './stories.ts';
+import { placeOf, valueText } from './words.ts';
+
+/** Limit for the changes of one request, and for the matches and values that are kept. */
+export const CHANGES_MAX = 1_000;
+
+export interface Named {
+  readonly what?: Text;
+  /** Why a store names no key. */
+  readonly why?: Text;
+  readonly writes?: Row['writes'];
+  readonly id?: string | undefined;
+}
+
+/** Which of a story's changes are named. */
+export interface Focus {
+  readonly keyPart?: string | undefined;
+  readonly revision?: number | undefined;
+  readonly limit: number;
+}
+
+type Revisions = NonNullable<Story['revisions']>;
+
+export class Names {
+  /** By log: why its store gave no answer the last time. */
+  readonly troubles = new Map<string, Text>();
+  readonly #setting: Setting;
+  readonly #signal: AbortSignal;
+  readonly #stores = new Map<string, Promise<{ name: string; client: StoreClient }>>();
+  readonly #values = new BoundedMap<string, Named>(CHANGES_MAX);
+  /** By log: the revisions that have the key which is searched for, up to a revision. */
+  readonly #found = new Map<string, { upTo: number; readonly revisions: number[] }>();
+  #learners: Promise<SynodClient> | undefined;
+
+  constructor(setting: Setting, signal: AbortSignal) {
+    this.#setting = setting;
+    this.#signal = signal;
+  }
+
+  close(): void {
+    for (const log of this.#stores.keys()) this.#drop(log);
+    this.#learners?.then((client) => client.close()).catch(() => undefined);
+  }
+
+  /** Undefined if there is no such store. */
+  async logOf(store: string): Promise<string | undefined> {
+    const entry = await this.#entry(({ name }) => name === store);
+    return entry && `${STORE_LOG_PREFIX}${entry.number}`;
+  }
+
+  /** What cannot be had in time is left out. */
+  async of(stories: readonly Story[], focusOf: (story: Story) => Focus): Promise<Map<Story, Named>> {
+    if (this.#setting.recording !== undefined) return new Map();
+    const named = stories.map(async (story): Promise<[Story, Named]> => {
+      return [story, await (isStoreLog(story.log) ? this.#writes(story, focusOf(story)) : this.#value(story))];
+    });
+    return new Map(await Promise.all(named));
+  }
+
+  /** The revisions of a store at which a key with this part was changed. Each call looks only at those that are new. */
+  async search(log: string, { first, last }: Revisions, keyPart: string): Promise<readonly number[]> {
+    const found = this.#found.get(log) ?? { upTo: first - 1, revisions: [] };
+    this.#found.set(log, found);
+    if (found.upTo >= last) return found.revisions;
+    const answer = await this.#changes(log, { first: found.upTo + 1, last }, { keyPart, limit: CHANGES_MAX });
+    found.revisions.unshift(...(answer?.changes ?? []).map(({ revision }) => Number(revision)));
+    found.revisions.splice(CHANGES_MAX);
+    found.upTo = Math.max(found.upTo, Math.min(last, Number(answer?.revision ?? 0)));
+    return found.revisions;
+  }
+
+  /** Where the proposers remember that the proposals with this id were chosen. */
+  async slotsOf(given: string): Promise<{ log: string; slot?: number | undefined }[]> {
+    const id = parseProposalId(given);
+    if (id === undefined || this.#setting.recording !== undefined) return [];
+    const reach = await this.#setting.reach();
+    const request = {
+      ...HistoryRequest.decode(new Uint8Array()),
+      ...id,
+      header: clientHeader(),
+      client: Buffer.from(id.client, 'hex'),
+    };
+    const asked = reach.endpoints
+      .reachable('proposer')
+      .map((address) => ask(reach, 'proposer', address, ProposerServiceService.history, request, reach.timeoutMs));
+    return (await Promise.allSettled(asked)).flatMap((each) => (each.status === 'fulfilled' ? each.value.records : []));
+  }
+
+  async #writes({ log, revisions }: Story, focus: Focus): Promise<Named> {
+    if (revisions === undefined) return {};
+    const { first, last } = focus.revision === undefined ? revisions : { first: focus.revision, last: focus.revision };
+    const answer = await this.#changes(log, { first, last }, focus);
+    if (answer === undefined || answer.revision < last) return {};
+    const list = answer.changes.map(({ revision, key, cut, deleted }) => ({
+      revision: Number(revision),
+      key: keyText(key),
+      isCut: cut,
+      deleted,
+    }));
+    if (list.length > 0) return { writes: { store: answer.store, list, hasMore: answer.more } };
+    return { why: answer.compacted > first ? text('compacted', '已压缩') : text('no right to read', '无权读取') };
+  }
+
+  async #changes(
+    log: string,
+    { first, last }: Revisions,
+    { keyPart = '', limit }: Focus,
+  ): Promise<(ChangesResponse & { store: string }) | undefined> {
+    const opened = this.#stores.get(log) ?? this.#open(log);
+    this.#stores.set(log, opened);
+    const signal = this.#limited();
+    try {
+      const store = await untilInterrupted(opened, signal);
+      if (store === undefined) throw new SynodError('DEADLINE_EXCEEDED', 'its address is not found in time');
+      const request = { first: BigInt(first), last: BigInt(last), keyPart: keyBytes(keyPart), limit };
+      const answer = await store.client.call(ChangesServiceService.changes, request, { signal, repeatable: true });
+      this.troubles.delete(log);
+      return { ...answer, store: store.name };
+    } catch (error) {
+      if (this.#stores.get(log) !== opened) return undefined;
+      const [place, why] = [placeOf(log), quoted(messageOf(explained(error)))];
+      this.troubles.set(
+        log,
+        sentence(`the keys of ${place.en} cannot be named: ${why}`, `无法列出${place.zh}的键：${why}`),
+      );
+      this.#drop(log);
+      return undefined;
+    }
+  }
+
+  async #value({ key, log, first, count, steps }: Story): Promise<Named> {
+    if (first === undefined || count > 1 || !steps.some(({ kind }) => kind === 'applied')) return {};
+    if (this.#values.has(key)) return this.#values.get(key) ?? {};
+    const options = { from: first, to: first + 1, all: true, linearizable: false, signal: this.#limited() };
+    try {
+      const [entry] = (await (await this.#client()).read(log, options)).entries;
+      if (entry === undefined) return {};
+      const what = { 'no-op': text('no-op', '空操作'), 'open-session': text('opens a session', '打开会话') }[
+        entry.kind as string
+      ];
+      this.#values.set(
+        key,
+        what === undefined ? { what: valueText(entry.value), id: formatProposalId(entry) } : { what },
+      );
+    } catch (error) {
+      // It is trimmed. Anything else may pass.
+      if (error instanceof SynodError && error.code === 'OUT_OF_RANGE') this.#values.set(key, {});
+    }
+    return this.#values.get(key) ?? {};
+  }
+
+  async #open(log: string): Promise<{ name: string; client: StoreClient }> {
+    const entry = await this.#entry(({ number }) => log === `${STORE_LOG_PREFIX}${number}`);
+    if (entry === undefined) throw new SynodError('NOT_FOUND', 'it has been deleted');
+    return { name: entry.name, client: await new Stores(this.#setting).open(entry.name) };
+  }
+
+  async #entry(isIt: (entry: StoreEntry) => boolean): Promise<StoreEntry | undefined> {
+    if (isIt(DEFAULT_STORE)) return DEFAULT_STORE;
+    return (await listedBy(await this.#client(), { signal: this.#signal })).stores.find(isIt);
+  }
+
+  #drop(log: string): void {
+    this.#stores
+      .get(log)
+      ?.then(({ client }) => client.close())
+      .catch(() => undefined);
+    this.#stores.delete(log);
+  }
+
+  #client(): Promise<SynodClient> {
+    const { reach, patienceMs: timeoutMs } = this.#setting;
+    return (this.#learners ??= reach().then(({ endpoints, tls }) =>
+      connect({ learners: endpoints.reachable('learner'), timeoutMs, tls }),
+    ));
+  }
+
+  /** The steps are worth showing without their names. */
+  #limited(): AbortSignal {
+    return AbortSignal.any([this.#signal, AbortSignal.timeout(DEFAULT_TIMING.callMs)]);
+  }
+}

@@ -1,0 +1,105 @@
+/** Makes the steps that members would remember out of the events of a recording. */
+import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
+import { TraceMerger, memberShort } from '../../../../shared/client/trace.ts';
+import type { Traced } from '../../../../shared/client/trace.ts';
+import { text } from '../../../../shared/ops/language.ts';
+import type { Recording } from '../../../../shared/ops/trace/recording.ts';
+import { formatBallot } from '../../../../shared/paxos/ballot.ts';
+import { isUsersLog } from '../../../../shared/trace/recent.ts';
+import type { Source } from './source.ts';
+import { join } from './stories.ts';
+import type { Seen } from './stories.ts';
+
+/** Events that are steps as they are. */
+const AS_THEY_ARE = new Set<Traced['kind']>([
+  ...(['chosen', 'quorum', 'answered', 'learned', 'applied', 'no-op', 'reproposed', 'recovering'] as const),
+  ...(['campaign', 'leader', 'rejected', 'collision', 'pause'] as const),
+]);
+
+export function recordedSource({ events, remarks, dropped, skipped }: Recording): Source {
+  const [all, missing] = [events.length, dropped + skipped].map((count) => count.toLocaleString('en'));
+  const rest =
+    dropped + skipped === 0
+      ? text('')
+      : text(` ${missing} more are missing or left out.`, `另有 ${missing} 个缺失或被略去。`);
+  const told = text(`A recording of ${all} events.${rest.en}`, `一份记录，含 ${all} 个事件。${rest.zh}`);
+  const members = new Map(
+    events.map(({ member }) => [memberShort(member), { ...member, isAnswering: true, sinceMs: 0 }]),
+  );
+  const look = Promise.resolve({
+    ...join(...stepsOf(aligned(events.filter(({ log }) => isUsersLog(log))))),
+    members: [...members.values()],
+    coverage: { health: rest.en === '' ? 'good' : 'warn', told } as const,
+    remarks: remarks.map(({ wallMs, remark }) => ({ atMs: wallMs, told: text(remark) })),
+  });
+  return { isLive: false, look: () => look, keep: () => undefined };
+}
+
+/** An event that ends a step finds the one that began it by what both name. Also returns what still waits at the end. */
+function stepsOf(events: readonly Traced[]): [steps: Seen[], waiting: Seen[]] {
+  const begun = new Map<string, Traced>();
+  const steps: Seen[] = [];
+  /** By log: the first Accept since a slot was chosen. */
+  const open = new Map<string, Traced>();
+  for (const event of events) {
+    const { kind, log, first = 0, count } = event;
+    const what = event.kind === 'sent' ? event.message : kind;
+    const [role, name] = nameOf(what, event) ?? [];
+    const key = `${memberShort(event.member)} ${log} ${name ?? ''}`;
+    if (role === 'begins' && !begun.has(key)) begun.set(key, event);
+    const start = role === 'ends' ? begun.get(key) : undefined;
+    if (start !== undefined) begun.delete(key);
+    const ms = start === undefined ? 0 : event.atMs - start.atMs;
+    if (AS_THEY_ARE.has(kind)) steps.push(stepOf({ ...event, value: start?.value }, ms));
+    else if (start !== undefined) steps.push(stepOf({ ...start, wallMs: event.wallMs }, ms));
+    if (what === 'accept' && !open.has(log)) open.set(log, event);
+    if ((kind === 'chosen' || kind === 'learned') && first + count > Number(open.get(log)?.first)) open.delete(log);
+  }
+  const wallMs = events.at(-1)?.wallMs ?? 0;
+  return [
+    steps,
+    [...open.values()].map((accept) => stepOf({ ...accept, kind: 'proposed', wallMs }, wallMs - accept.wallMs)),
+  ];
+}
+
+function stepOf(event: Traced, ms: number): Seen {
+  return { ...event, ms, revision: 0, revisions: 0 };
+}
+
+function nameOf(
+  what: string,
+  { ballot, first = 0, count, proposal, phase }: Traced,
+): ['begins' | 'ends', string] | undefined {
+  const at = ballot === undefined ? '' : formatBallot(ballot);
+  const role = ['accept', 'voted', 'prepare', 'promised', 'proposed'].includes(what) ? 'begins' : 'ends';
+  // Neighbouring ranges are joined on their way, but the last slot stays.
+  if (['accept', 'chosen', 'voted', 'accepted'].includes(what)) return [role, `${at} ${first + count}`];
+  if (['prepare', 'promised', 'promise'].includes(what) || (what === 'quorum' && phase === 'prepare'))
+    return [role, at];
+  return proposal !== undefined && ['proposed', 'answered'].includes(what)
+    ? [role, formatProposalId(proposal)]
+    : undefined;
+}
+
+/** The clocks of machines differ. Each member's events are moved as little as lets no message arrive before it was sent. */
+function aligned(events: readonly Traced[]): Traced[] {
+  const merger = new TraceMerger(0);
+  /** By `FROM TO`: the shortest time that a message seems to have taken. */
+  const least = new Map<string, number>();
+  for (const event of events) merger.push(event, 0);
+  for (const event of merger.take(Infinity)) {
+    const sent = merger.sendingOf(event);
+    const way = sent && `${memberShort(sent.member)} ${memberShort(event.member)}`;
+    if (sent !== undefined && way !== undefined)
+      least.set(way, Math.min(least.get(way) ?? Infinity, event.wallMs - sent.wallMs));
+  }
+  const shifts = new Map<string, number>();
+  for (const member of new Set([...least.keys()].flatMap((way) => way.split(' ')))) {
+    const low = Math.max(...[...shifts].map(([other, shift]) => shift - (least.get(`${other} ${member}`) ?? Infinity)));
+    const high = Math.min(
+      ...[...shifts].map(([other, shift]) => shift + (least.get(`${member} ${other}`) ?? Infinity)),
+    );
+    shifts.set(member, Math.min(Math.max(0, low), high));
+  }
+  return events.map((event) => ({ ...event, wallMs: event.wallMs + (shifts.get(memberShort(event.member)) ?? 0) }));
+}

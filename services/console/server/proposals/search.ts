@@ -1,0 +1,37 @@
+/** Which stories a search finds: by a part of a key, a revision, a slot, or the id of a proposal. */
+import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
+import type { Focus, Names } from './names.ts';
+import { hasRevision, hasSlot } from './stories.ts';
+import type { Story } from './stories.ts';
+
+/** For a story that is found, which of its changes to name. */
+export type Match = (story: Story) => Omit<Focus, 'limit'> | undefined;
+
+/** The function returned is called for each look. */
+export async function searchFor(find: string, names: Names): Promise<(stories: readonly Story[]) => Promise<Match>> {
+  const [, only, digits] = /^(#|rev\.? ?)?(\d{1,15})$/i.exec(find) ?? [];
+  const slot = only === undefined || only === '#' ? Number(digits) : NaN;
+  const revision = only === '#' ? NaN : Number(digits);
+  const records = only === undefined ? await names.slotsOf(find) : [];
+  const hasId = (story: Story): boolean =>
+    records.some((record) => record.log === story.log && hasSlot(story, record.slot ?? NaN)) ||
+    story.steps.some(
+      ({ proposal }) => proposal !== undefined && find.length >= 4 && formatProposalId(proposal).startsWith(find),
+    );
+  return async (stories) => {
+    const spans = new Map<string, { first: number; last: number }>();
+    for (const { log, revisions } of only === undefined ? stories : []) {
+      if (revisions === undefined) continue;
+      const { first, last } = spans.get(log) ?? revisions;
+      spans.set(log, { first: Math.min(first, revisions.first), last: Math.max(last, revisions.last) });
+    }
+    const found = new Map(
+      await Promise.all([...spans].map(async ([log, span]) => [log, await names.search(log, span, find)] as const)),
+    );
+    return (story) => {
+      if (hasRevision(story, revision)) return { revision };
+      if (hasSlot(story, slot) || hasId(story)) return {};
+      return found.get(story.log)?.some((each) => hasRevision(story, each)) === true ? { keyPart: find } : undefined;
+    };
+  };
+}

@@ -1,0 +1,71 @@
+/** Where the time of a story went. Each duration is one that a single member has measured. */
+import { msText, text } from '../../../../shared/ops/language.ts';
+import type { Text } from '../../api/protocol.ts';
+import { startOf } from './stories.ts';
+import type { Seen, Story } from './stories.ts';
+import { memberNameOf, sameMember } from './words.ts';
+
+/** Where a recording does not tell when a proposal came: an Accept so soon after phase 1 has waited for it. Milliseconds. */
+const SOON_MS = 50;
+
+function longest(steps: readonly Seen[], isWanted: (step: Seen) => boolean): Seen | undefined {
+  return steps.filter(isWanted).sort((a, b) => b.ms - a.ms)[0];
+}
+
+/** From its arrival to its answer, at the member that waited longest. */
+export function wholeOf({ steps }: Story): Seen | undefined {
+  return longest(steps, ({ kind, ms }) => ms > 0 && (kind === 'answered' || kind === 'proposed' || kind === 'chosen'));
+}
+
+/** Its phase 1, if it waited for that. */
+export function awaited(story: Story): readonly Seen[] {
+  const { promises, outcome } = story;
+  const sinceMs = story.atMs - (wholeOf(story)?.kind === 'chosen' ? SOON_MS : 0);
+  const isAwaited = promises.some(
+    ({ kind, word, wallMs }) => kind === 'quorum' && word === 'reached' && wallMs >= sinceMs,
+  );
+  return isAwaited || outcome === 'waiting' ? promises : [];
+}
+
+/** The step that took most of the time. */
+export function causeOf(story: Story): Text | undefined {
+  const whole = wholeOf(story);
+  if (whole === undefined || story.outcome !== 'chosen') return undefined;
+  const { steps } = story;
+  const round = longest(steps, ({ kind }) => kind === 'chosen');
+  const roundMs = Math.min(whole.ms, round?.ms ?? whole.ms);
+  // A sync that took longer than the round was not waited for.
+  const sync = longest(steps, ({ kind, ms }) => kind === 'voted' && ms <= roundMs);
+  const own = (member: Seen['member'] | undefined, wanted: Seen['kind']): Seen | undefined =>
+    longest(steps, (step) => member !== undefined && step.kind === wanted && sameMember(step.member, member));
+  const [learned, applied] = [own(whole.member, 'learned'), own(whole.member, 'applied')];
+  const applyMs = learned === undefined || applied === undefined ? 0 : startOf(applied) - learned.wallMs;
+  const at = (step: Seen | undefined, words: (who: Text) => Text): Text => words(memberNameOf((step ?? whole).member));
+  const parts: [ms: number, told: Text][] = [
+    [sync?.ms ?? 0, at(sync, (who) => text(`the disk of ${who.en}`, `${who.zh}的磁盘`))],
+    [applyMs, at(whole, (who) => text(`applying it at ${who.en}`, `${who.zh}应用它`))],
+  ];
+  if (round !== undefined) {
+    const ledMs = Math.min(whole.ms, Math.max(roundMs, own(round.member, 'answered')?.ms ?? 0));
+    const restMs = whole.ms - ledMs - applyMs;
+    // Without a vote, it is not known whether the disks were slow.
+    const votes =
+      sync === undefined
+        ? text('the wait for votes', '等待投票')
+        : text('messages to and from the acceptors', '与接受者之间的消息');
+    parts.push([roundMs - (sync?.ms ?? 0), votes]);
+    if (awaited(story).length > 0)
+      parts.push([ledMs - roundMs + restMs, text('the wait for a leader’s promises', '等待领导者获得承诺')]);
+    else
+      parts.push(
+        [ledMs - roundMs, at(round, (who) => text(`the wait for a slot at ${who.en}`, `在${who.zh}处等待槽位`))],
+        [
+          restMs,
+          at(whole, (who) => text(`the way from ${who.en} to the leader and back`, `${who.zh}与领导者之间的往返`)),
+        ],
+      );
+  }
+  const [[ms, told]] = parts.sort((a, b) => b[0] - a[0]) as [[number, Text]];
+  if (round === undefined && ms < whole.ms / 2) return text('a step that is no longer known', '某个已无从得知的步骤');
+  return text(`${told.en}: ${msText(ms)}`, `${told.zh}：${msText(ms)}`);
+}
