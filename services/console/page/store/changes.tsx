@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
 import type { Changes as Watched } from '../../api/store.ts';
+import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
 import { Card } from '../parts/card.tsx';
 import { useFeed } from '../requests.ts';
@@ -54,7 +55,13 @@ export function Changes(): VNode {
               <ol class="store-changes">
                 {rows.map(({ key, type, revision, preview }) => (
                   <li key={`${revision} ${key}`}>
-                    <span class="hint">{revision}</span>
+                    <a
+                      class="hint"
+                      title={t('How it was chosen', '它是如何被选定的')}
+                      href={linkTo('proposals', { store: params['store'], rev: String(revision) })}
+                    >
+                      {revision}
+                    </a>
                     <span class={`store-tag store-${type}`}>{types[type]}</span>
                     <a
                       class="mono"

@@ -187,6 +187,12 @@ function About({ version, place }: { readonly version: Version; readonly place: 
         </a>
       ),
     ],
+    [
+      t('Consensus', '共识'),
+      <a key="way" href={linkTo('proposals', { store: place.store, rev: String(version.revision) })}>
+        {t('how it was chosen', '它是如何被选定的')}
+      </a>,
+    ],
   ] as const;
   return (
     <dl class="store-about">
