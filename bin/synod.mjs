@@ -10,6 +10,7 @@ const PROGRAMS = {
   proposer: 'services/proposer/main.js',
   learner: 'services/learner/main.js',
   ctl: 'services/cli/main.js',
+  node: 'services/node/main.js',
   backup: 'services/backup/main.js',
   console: 'services/console/main.js',
   scaler: 'services/scaler/main.js',
@@ -27,6 +28,7 @@ const HELP = `synod: one program for every role of a Synod cluster.
   synod acceptor [settings]   promises and votes, and keeps both in a journal
   synod proposer [settings]   takes proposals and leads logs
   synod learner [settings]    learns what is chosen, applies it, answers reads
+  synod node --members DIRS   runs an acceptor, a proposer and a learner, or some of them, in one process
   synod ctl COMMAND           looks at a cluster and operates it: the same as synodctl
   synod backup --to WHERE     follows a cluster, and keeps a backup of it in a folder or in S3
   synod console [settings]    serves a web page that shows what a cluster decides, and why
@@ -37,6 +39,7 @@ Settings are flags, variables SYNOD_… or a file; each role lists its own with 
 
 Examples:
   synod acceptor --id 1 --cluster prod --listen 0.0.0.0:7101 --data /data/synod --acceptors 1=a1:7101,2=a2:7101,3=a3:7101
+  synod node --members acceptor-1,proposer-1,learner-1 --data /var/lib/synod
   synod ctl status --json
 
 Exit codes: those of the role (0 stopped as asked, 1 failed, 78 configuration or data is wrong) or of synodctl; ${REFUSED} where

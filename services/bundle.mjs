@@ -1,6 +1,7 @@
 /**
  * Replaces each role's compiled main.js by one file with only the code that the role can reach. That starts several times
  * faster than hundreds of modules do, and takes less memory. Names are kept, so that stack traces can be read.
+ * `synod node` is one such file for all three roles, so what they share is loaded once.
  * synodctl gets the same, with what only a few of its commands need in further files. And the library for S3 becomes one
  * file, a small part of its packages.
  */
@@ -57,7 +58,10 @@ const OPTIONS = {
 
 rmSync(join(ROOT, 'dist/services/cli/parts'), { recursive: true, force: true });
 const built = await Promise.all([
-  build({ ...OPTIONS, entryPoints: ['acceptor', 'proposer', 'learner'].map((role) => `services/${role}/main.ts`) }),
+  build({
+    ...OPTIONS,
+    entryPoints: ['acceptor', 'proposer', 'learner', 'node'].map((name) => `services/${name}/main.ts`),
+  }),
   build({
     ...OPTIONS,
     entryPoints: ['services/cli/main.ts'],

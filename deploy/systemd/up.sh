@@ -4,10 +4,16 @@
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
+node=
+if [ "${1:-}" = --node ]; then
+  node=--node
+  shift
+fi
 if [ $# -lt 4 ]; then
   cat >&2 <<TEXT
-Usage: up.sh DIR HOST HOST HOST…
+Usage: up.sh [--node] DIR HOST HOST HOST…
 
+  --node on new machines, run the three roles in one process
   DIR    a folder on this machine, for the record of the cluster and its keys
   HOST   a name or an IPv4 address, by which the machines reach one another and ssh reaches them; always in the same order
 
@@ -32,6 +38,6 @@ init --acceptors "$(list 7101 "$@")" --proposers "$(list 7201 "$@")" --learners 
 id=0
 for host; do
   id=$((id + 1))
-  tar -C "$dir" -cf - "acceptor-$id" "proposer-$id" "learner-$id" | ssh "$host" sudo /opt/synod/deploy/systemd/install.sh
+  tar -C "$dir" -cf - "acceptor-$id" "proposer-$id" "learner-$id" | ssh "$host" sudo /opt/synod/deploy/systemd/install.sh $node
 done
 init

@@ -1,8 +1,9 @@
-/** How every role's program starts: its `main.ts` names the settings and the role, and the rest is here. */
+/** How every role's program starts: its `grpc/program.ts` names the settings and the role, and the rest is here. */
 import { fileURLToPath } from 'node:url';
 import type { z } from 'zod';
 import { SynodError, messageOf } from '../base/errors.ts';
 import { isDenied } from '../base/disk.ts';
+import type { Log } from '../base/log.ts';
 import type { commonSettings } from './settings.ts';
 import { loadConfig } from '../process/config/load.ts';
 import type { Loaded } from '../process/config/load.ts';
@@ -15,38 +16,62 @@ import { queueDirectWrites, standardError, standardOutput } from '../process/tel
 type RoleSettings = z.ZodObject<typeof commonSettings>;
 
 /** A role as a program. */
-export interface RoleProgram<S extends RoleSettings> {
+export interface RoleProgram<S extends RoleSettings = RoleSettings> {
   readonly role: 'acceptor' | 'proposer' | 'learner';
   /** One sentence for `--help`. */
   readonly summary: string;
   readonly settings: S;
-  readonly start: (config: z.output<S>, ports: RolePorts) => Promise<RunningRole>;
+  start(config: z.output<S>, ports: RolePorts): Promise<RunningRole>;
 }
 
-/** Reads the configuration, starts the role, and ends it in order when the process is asked to end. */
-export function runRole<S extends RoleSettings>({ role, summary, settings, start }: RoleProgram<S>): void {
+/** A program, and the configuration that its settings have read. */
+export interface ConfiguredRole extends Configured<z.output<RoleSettings>> {
+  readonly program: RoleProgram;
+}
+
+/** Runs one role, with the arguments and the environment of this process. */
+export function runRole(program: RoleProgram): void {
+  runRoles(() => [{ program, ...configure(program.settings, `synod-${program.role}`, program.summary) }]);
+}
+
+/**
+ * Starts the roles, and stops them one after the other when the process is asked to end. If one fails or refuses to
+ * run, the process ends with all of them.
+ */
+export function runRoles(read: () => readonly ConfiguredRole[]): void {
   tuneEngine();
   runMain(async () => {
-    const { config, shown, warnings } = configure(settings, `synod-${role}`, summary);
-    const common: z.output<RoleSettings> = config;
-    const log = createLogger({ role, id: common.id, level: common['log.level'] });
-    const graceMs = common['stop.grace'];
-    const lifecycle = new Lifecycle({ log, graceMs });
-    lifecycle.install();
-    for (const warning of warnings) log.warn({}, warning);
-    log.info({ settings: shown }, 'starting');
-    const running = await start(config, {
-      log,
-      onFatal: (reason, error) => {
-        lifecycle.die(reason, error);
-      },
-      onRefused: (reason) => {
-        lifecycle.refuse(reason);
-      },
-      ...reflection(common),
+    const roles = read().map((each) => ({ ...each, log: logOf(each.program.role, each.config) }));
+    const [first] = roles as [(typeof roles)[number]];
+    const lifecycle = new Lifecycle({
+      log: roles.length === 1 ? first.log : logOf('node', first.config),
+      graceMs: roles.reduce((sum, { config }) => sum + config['stop.grace'], 0),
     });
-    lifecycle.onStop(role, () => running.stop(graceMs));
+    lifecycle.install();
+    const starts = roles.map(async ({ program, config, shown, warnings, log }) => {
+      // The steps have the order of the roles, whichever starts first. A start is not waited for.
+      let stop = (): Promise<void> => Promise.resolve();
+      lifecycle.onStop(program.role, () => stop());
+      for (const warning of warnings) log.warn({}, warning);
+      log.info({ settings: shown }, 'starting');
+      const running = await program.start(config, {
+        log,
+        onFatal: (reason, error) => {
+          lifecycle.die(reason, error);
+        },
+        onRefused: (reason) => {
+          lifecycle.refuse(reason);
+        },
+        ...reflection(config),
+      });
+      stop = () => running.stop(config['stop.grace']);
+    });
+    await Promise.all(starts);
   });
+}
+
+function logOf(role: string, config: ConfiguredRole['config']): Log {
+  return createLogger({ role, id: config.id, level: config['log.level'] });
 }
 
 export type Configured<T> = Extract<Loaded<T>, { kind: 'config' }>;

@@ -43,6 +43,9 @@ const tlsSettings = {
   ),
 };
 
+/** The least memory budget of a role. */
+export const MEMORY_BYTES_MIN = 32 * 1024 ** 2;
+
 /** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
 export const commonSettings = {
   cluster: text({
@@ -85,7 +88,7 @@ export const commonSettings = {
     size({
       describe:
         'the memory budget for requests, answers, streams and state (default: half of the heap or of the container)',
-      min: 32 * 1024 ** 2,
+      min: MEMORY_BYTES_MIN,
     }),
   ),
   'connections.max': integer({

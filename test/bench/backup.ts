@@ -56,7 +56,7 @@ export async function measureBackup(
 
 type Options = BenchOptions & { readonly signal: AbortSignal };
 
-async function measurePuts(side: Started, folder: string, options: Options, say: Say): Promise<string[]> {
+async function measurePuts(side: Started<Cluster>, folder: string, options: Options, say: Say): Promise<string[]> {
   const store = await side.store();
   await prepareStore(store);
   const run = async (follower?: number): Promise<{ rate: number; membersUs: number; followerUs: number }> => {
@@ -141,7 +141,7 @@ async function withFollower<T>(cluster: Cluster, to: string, use: (pid: number |
   }
 }
 
-async function measureRestore(side: Started, folder: string, options: Options, say: Say): Promise<string[]> {
+async function measureRestore(side: Started<Cluster>, folder: string, options: Options, say: Say): Promise<string[]> {
   const { megabytes, etcdutl, signal } = options;
   const cluster = side.cluster!;
   const [backup, file] = [join(folder, 'backup'), join(folder, 'etcd.snapshot')];

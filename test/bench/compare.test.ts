@@ -55,6 +55,17 @@ describeWith(etcdTools(), 'a comparison with etcd', () => {
     expect(code === 0 ? '' : err + out).toBe('');
     expect(worksIn(out)).toEqual(['puts, 10 in flight', "`Propose`, beside etcd's puts"]);
   });
+
+  test('counts with three nodes, and has the memory of one', async () => {
+    const only = ['--node', '--only', 'idle'];
+    const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
+    expect(code === 0 ? '' : err + out).toBe('');
+    expect(worksIn(out)).toEqual([
+      'processor time when idle',
+      'memory when idle, proportional',
+      'memory of a host when idle, proportional',
+    ]);
+  });
 });
 
 test('without Go, a comparison says what to install, and how to name an installed etcd', async () => {

@@ -13,7 +13,7 @@ import type { Meter, Operation, Pace } from './loads.ts';
 import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { cpuUsOf, proportionalBytesOf } from './resources.ts';
-import { etcdProgram, startEtcd, startSynod, untilServed } from './sides.ts';
+import { etcdProgram, startEtcd, startHosts, startSynod, untilServed } from './sides.ts';
 import type { Side, Started, Store } from './sides.ts';
 import { Target } from './target.ts';
 import type { Claimed } from './target.ts';
@@ -53,7 +53,7 @@ export async function measureCompare(
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<CompareResult> {
-  const { only, quick, tls, h2load, seconds, pairs } = options;
+  const { only, quick, tls, node, h2load, seconds, pairs } = options;
   const isWanted = ({ name }: Case): boolean => only?.test(name) ?? !(quick && name.startsWith('gap'));
   const fresh = h2load ? [] : freshCases(options, signal).filter(isWanted);
   const warm = (h2load ? H2LOAD_CASES : WARM_CASES).filter(isWanted);
@@ -66,7 +66,7 @@ export async function measureCompare(
     signal,
     start: (name) => {
       const data = mkdtempSync(join(folder, `${name}-`));
-      return name === 'synod' ? startSynod(data, tls, signal) : startEtcd(path, data, tls);
+      return name === 'synod' ? (node ? startHosts : startSynod)(data, tls, signal) : startEtcd(path, data, tls);
     },
     report: (name, runs, earlier = []) => {
       const faults = SIDES.flatMap((side) => runs[side].flatMap((run) => run.faults.map((why) => `${side}: ${why}`)));
@@ -78,7 +78,7 @@ export async function measureCompare(
   };
   if (warm.length > 0) await measureWarm(warm, comparison);
   if (fresh.length > 0) await measureFresh(fresh, comparison);
-  return { etcdVersion: version, seconds, pairs, tls, h2load, cases };
+  return { etcdVersion: version, seconds, pairs, tls, node, h2load, cases };
 }
 
 /** Who runs when. The order changes with each pair, so that what drifts hurts both alike. */
@@ -136,18 +136,19 @@ async function measureFresh(cases: readonly Case[], { options, signal, start, re
   for (const { each, runs } of all) report(each.name, runs);
 }
 
-function freshCases({ warmUpSeconds }: BenchOptions, signal: AbortSignal): Case[] {
+function freshCases({ warmUpSeconds, node }: BenchOptions, signal: AbortSignal): Case[] {
   const idle = async (side: Side, seconds: number): Promise<Run> => {
     // What a start leaves to do, such as compiling, is no part of idleness.
     await wait(2_000 * warmUpSeconds);
     const cores = watchCores(side);
     await wait(2_000 * seconds);
-    return { cores: cores(), bytes: sumOver(side, proportionalBytesOf), faults: [] };
+    const host = node && { hostBytes: Math.max(...side.pids().map(proportionalBytesOf)) };
+    return { cores: cores(), bytes: sumOver(side, proportionalBytesOf), ...host, faults: [] };
   };
   const gap = (death: Death): Case => ({
     name: `gap ${death}`,
     run: async (side) => {
-      const { ms, faults } = await measureGap(side, { death, isWholeHost: false, prefix: `${death}/`, signal });
+      const { ms, faults } = await measureGap(side, { death, isWholeHost: node, prefix: `${death}/`, signal });
       return { meanMs: ms, faults };
     },
   });

@@ -24,6 +24,7 @@ const resultOf = (cases: Pairs[]): CompareResult => ({
   seconds: 1,
   pairs: 3,
   tls: false,
+  node: false,
   h2load: false,
   cases,
 });

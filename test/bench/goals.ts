@@ -13,6 +13,8 @@ export interface Figures {
   /** Of all members together: processor time for each second, and proportional memory. */
   readonly cores?: number;
   readonly bytes?: number;
+  /** Where each host is one process: the proportional memory of the largest. */
+  readonly hostBytes?: number;
 }
 
 export interface Run extends Figures {
@@ -34,6 +36,7 @@ export interface CompareResult {
   readonly seconds: number;
   readonly pairs: number;
   readonly tls: boolean;
+  readonly node: boolean;
   readonly h2load: boolean;
   readonly cases: readonly Pairs[];
 }
@@ -67,6 +70,7 @@ const GOALS: readonly Goal[] = [
   ['gap after `kill -9` of the leader', 'gap killed', 'meanMs', '≤', 0.063, 0.03],
   ['gap after silence of the leader', 'gap vanished', 'meanMs', '≤', 0.5, 0.3],
   ['memory when idle, proportional', 'idle', 'bytes', 'itself ≤', null, 228 * 2 ** 20],
+  ['memory of a host when idle, proportional', 'idle', 'hostBytes', 'itself ≤', null, 100e6],
   ['time from the start to ready', 'ready', 'meanMs', 'itself ≤', null, 4_000],
 ];
 
@@ -77,6 +81,7 @@ const TEXTS: Readonly<Record<keyof Figures, (figure: number) => string>> = {
   p99Ms: ms,
   cores: (figure) => `${figure.toFixed(3)} cores`,
   bytes: mib,
+  hostBytes: mib,
 };
 
 /** A row for each goal that was measured: work, must, goal, both medians, the ratio and its range, and the verdict. */
@@ -114,9 +119,10 @@ function figuresOf(runs: readonly Figures[], of: keyof Figures): number[] {
   return runs.map((run) => run[of] ?? NaN);
 }
 
-export function compareLines({ etcdVersion, seconds, pairs, tls, h2load, cases }: CompareResult): string[] {
+export function compareLines({ etcdVersion, seconds, pairs, tls, node, h2load, cases }: CompareResult): string[] {
+  const shape = node ? 'three hosts, each one `synod node`' : 'three acceptors, two proposers, three learners';
   return [
-    `Synod (three acceptors, two proposers, three learners) beside etcd ${etcdVersion} (three members), ` +
+    `Synod (${shape}) beside etcd ${etcdVersion} (three members), ` +
       `${tls ? 'with mutual TLS for clients and members' : 'without TLS'}, with values of 64 B. ` +
       (h2load ? 'The calls come from h2load, all to one key. ' : 'Puts and gets go round 1,000 keys. ') +
       (pairs === 1
@@ -126,7 +132,7 @@ export function compareLines({ etcdVersion, seconds, pairs, tls, h2load, cases }
     ...markdown(['work', 'must', 'goal', 'Synod', 'etcd', 'ratio', 'range', 'verdict'], goalRows(cases)),
     '',
     "`Propose` and etcd's puts have 1,000 calls in flight; `ProposeStream` is 8 streams with up to 1,024 values in flight each.",
-    'A gap is the time without an acknowledged put: Synod loses its leading proposer, etcd its leading member.',
+    `A gap is the time without an acknowledged put: Synod loses ${node ? 'the host of ' : ''}its leading proposer, etcd its leading member.`,
     'Gaps, idle figures and the time until each member has answered a put are of new clusters, one at a time.',
   ];
 }

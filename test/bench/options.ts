@@ -57,6 +57,8 @@ export interface BenchOptions {
   readonly etcdutl: string | undefined;
   /** Compare run: mutual TLS on both sides, for clients and members. */
   readonly tls: boolean;
+  /** Compare run: Synod as three hosts, each one process. */
+  readonly node: boolean;
   /** Compare run: only puts and gets, and from h2load. */
   readonly h2load: boolean;
 }
@@ -105,6 +107,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --megabytes N    backup: the size of the store that is restored (default 1000; 20 with --quick)
   --etcdutl PROGRAM  backup: also restore the same keys with this etcdutl, from synodctl snapshot save --format etcd
   --tls            compare: mutual TLS on both sides, for clients and between members
+  --node           compare: Synod as three hosts, each one synod node with all roles; idle also has the memory of a host
   --h2load         compare: only puts and gets, made by h2load, a generator that is not Synod's
 
 The exit code is 0 when every run counts: the log grew by exactly what was acknowledged. Speed never decides it.
@@ -146,6 +149,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       'first-warm-up': text,
       quick: flag,
       tls: flag,
+      node: flag,
       h2load: flag,
       json: flag,
       goals: flag,
@@ -167,9 +171,9 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       'INVALID_ARGUMENT',
       `${what} only prints tables: leave out --json and --out, and redirect its output`,
     );
-  const { quick = false, tls = false, h2load = false } = values;
-  if ((tls || h2load) && what !== 'compare')
-    throw new SynodError('INVALID_ARGUMENT', '--tls and --h2load are flags of compare; see --help');
+  const { quick = false, tls = false, node = false, h2load = false } = values;
+  if ((tls || node || h2load) && what !== 'compare')
+    throw new SynodError('INVALID_ARGUMENT', '--tls, --node and --h2load are flags of compare; see --help');
   if (tls && h2load) throw new SynodError('INVALID_ARGUMENT', 'h2load shows no certificate: leave out --tls');
   const number = (name: string, given: string | undefined, preset: number, min: number, max = Infinity): number => {
     const value = given === undefined ? preset : Number(given);
@@ -210,6 +214,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     etcdutl: values.etcdutl,
     megabytes: number('megabytes', values.megabytes, quick ? 20 : 1_000, 1, 1_800),
     tls,
+    node,
     h2load,
   };
 }

@@ -17,6 +17,8 @@ import { storeLog } from '../../shared/kv/log.ts';
 import { KVService, MaintenanceService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
 import { buildServer, Etcd, etcdTools } from '../support/etcd.ts';
+import { startNodes } from './nodes.ts';
+import type { Members } from './nodes.ts';
 import { Target } from './target.ts';
 
 /** Where the API of etcd is served. */
@@ -34,9 +36,9 @@ export interface Side {
   readonly victim: (isWholeHost: boolean) => Promise<Victim | undefined>;
 }
 
-export interface Started extends Side {
+export interface Started<C extends Members = Members> extends Side {
   /** Of Synod. */
-  readonly cluster?: Cluster;
+  readonly cluster?: C;
   /** From the start until each member had answered a put. */
   readonly readyMs: number;
   /** Sends a signal to all members. */
@@ -93,9 +95,18 @@ function build(say: (line: string) => void): string {
 }
 
 /** Three acceptors, two proposers and three learners, in an empty folder. */
-export async function startSynod(data: string, tls: boolean, signal: AbortSignal): Promise<Started> {
+export function startSynod(data: string, tls: boolean, signal: AbortSignal): Promise<Started<Cluster>> {
+  return started(() => startCluster({ data, portBase: 'free', learners: 3, restart: false, tls, signal }));
+}
+
+/** Three nodes, in an empty folder. */
+export function startHosts(data: string, tls: boolean, signal: AbortSignal): Promise<Started> {
+  return started(() => startNodes(data, tls, signal));
+}
+
+async function started<C extends Members>(start: () => Promise<C>): Promise<Started<C>> {
   const began = performance.now();
-  const cluster = await startCluster({ data, portBase: 'free', learners: 3, restart: false, tls, signal });
+  const cluster = await start();
   const signalAll = (name: NodeJS.Signals): void => {
     for (const { role, id } of cluster.members) cluster.kill(role, id, name);
   };
@@ -123,7 +134,7 @@ export async function startEtcd(program: string, data: string, tls: boolean): Pr
   return served({ ...side, signal, stop: () => etcd.stop().then(release) }, began);
 }
 
-async function served(side: Omit<Started, 'readyMs'>, began: number): Promise<Started> {
+async function served<C extends Members>(side: Omit<Started<C>, 'readyMs'>, began: number): Promise<Started<C>> {
   try {
     await untilServed(side);
     return { ...side, readyMs: performance.now() - began };
@@ -143,7 +154,7 @@ export async function untilServed(side: Side): Promise<void> {
 }
 
 /** For a victim to stay down, `cluster` must not restart its members by itself. */
-export function synodSide(cluster: Cluster): Side {
+export function synodSide(cluster: Members): Side {
   const victim = async (isWholeHost: boolean): Promise<Victim | undefined> => {
     const target = new Target(cluster);
     const leader = await target.leader(storeLog(DEFAULT_STORE.number));
@@ -164,7 +175,7 @@ export function synodSide(cluster: Cluster): Side {
   };
   return {
     store: async () => ({ addresses: cluster.members.flatMap(({ etcd }) => etcd ?? []), tls: cluster.tls }),
-    pids: () => cluster.members.map(({ role, id }) => cluster.pid(role, id)),
+    pids: () => [...new Set(cluster.members.map(({ role, id }) => cluster.pid(role, id)))],
     victim,
   };
 }

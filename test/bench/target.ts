@@ -40,11 +40,11 @@ export interface Verdict {
   readonly faults: readonly string[];
 }
 
-export class Target {
-  readonly cluster: Cluster;
+export class Target<C extends Pick<Cluster, 'members' | 'addresses' | 'tls'> = Cluster> {
+  readonly cluster: C;
   readonly #connections = new Map<string, Connection>();
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: C) {
     this.cluster = cluster;
   }
 

@@ -35,7 +35,7 @@ const OUTSIDE: Readonly<Record<string, RegExp>> = {
   wire: /^@bufbuild\/protobuf(\/.*)?$|^@grpc\/grpc-js$/,
 };
 
-/** What a local cluster may import of other services: all but their programs, and nothing of synodctl. */
+/** What a local cluster and `synod node` may import of other services: all but their programs, and nothing of synodctl. */
 const LAUNCHED = /^services\/(?!cli\/)\w+\/(?!main\.ts)/;
 
 const API = 'services/console/api/';
@@ -68,8 +68,8 @@ function fault({ from, to, local }: Import): string | undefined {
   if (here.top === there.top && here.room === there.room) return undefined;
   if (here.top === 'services') {
     if (there.top === 'shared' && there.room in BELOW) return undefined;
-    if (here.room === 'local' && LAUNCHED.test(to)) return undefined;
-    return `${from} imports ${to}: services import shared rooms, never one another; only local imports the roles`;
+    if (['local', 'node'].includes(here.room) && LAUNCHED.test(to)) return undefined;
+    return `${from} imports ${to}: services import shared rooms, never one another; only local and node import the roles`;
   }
   const below = BELOW[here.room];
   if (below === undefined) return `${from} is in a room that this test does not know`;

@@ -4,6 +4,7 @@ import { acceptorSettings } from '../../../services/acceptor/config.ts';
 import { backupSettings } from '../../../services/backup/config.ts';
 import { consoleSettings } from '../../../services/console/config.ts';
 import { learnerSettings } from '../../../services/learner/config.ts';
+import { nodeSettings } from '../../../services/node/config.ts';
 import { proposerSettings } from '../../../services/proposer/config.ts';
 import { scalerSettings } from '../../../services/scaler/config.ts';
 import type { Meta } from '../../../shared/process/config/values.ts';
@@ -35,6 +36,7 @@ export function settingsPage(): string {
     Acceptor: own(acceptor),
     Proposer: own(proposer),
     Learner: own(learner),
+    Node: rowsOf(nodeSettings),
     Backup: rowsOf(backupSettings),
     Console: rowsOf(consoleSettings),
     Scaler: rowsOf(scalerSettings),

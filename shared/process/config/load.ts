@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
 import type * as Yaml from 'yaml';
 import type { z } from 'zod';
 import { distance } from 'fastest-levenshtein';
@@ -20,6 +21,8 @@ export interface LoadOptions {
   /** Arguments without the interpreter and script. */
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** Where relative paths in the settings begin. Default: the working directory. */
+  readonly folder?: string;
   /** Reads a file named by `--config`. Default: from the disk. */
   readonly readFile?: (path: string) => Uint8Array;
 }
@@ -57,9 +60,11 @@ export function loadConfig<S extends z.ZodObject>(schema: S, options: LoadOption
   const flags = readFlags(options.argv, keys, schema, faults);
   if (flags === 'help') return { kind: 'help', text: helpText(schema, options) };
 
+  const { folder } = options;
+  const pathOf = (text: string): string => (folder === undefined || text === '' ? text : resolve(folder, text));
   const fileName = flags.get(CONFIG)?.text ?? options.env['SYNOD_CONFIG'];
   const inFile: string[] = [];
-  const file = fileName === undefined ? new Map<string, Given>() : readYaml(fileName, keys, options, inFile);
+  const file = fileName === undefined ? new Map<string, Given>() : readYaml(pathOf(fileName), keys, options, inFile);
   // What the file was meant to set would be reported as missing.
   if (inFile.length > 0) throw new ConfigError(options.name, [...faults, ...inFile]);
   const given = new Map<string, Given>();
@@ -67,7 +72,8 @@ export function loadConfig<S extends z.ZodObject>(schema: S, options: LoadOption
     const env = options.env[envOf(key)];
     const found = flags.get(key) ?? (env === undefined ? undefined : { text: env, from: envOf(key) }) ?? file.get(key);
     if (found === undefined) continue;
-    given.set(key, found);
+    const isPath = ['FILE', 'DIR'].includes(metaOf(schema, key)?.form ?? '');
+    given.set(key, isPath ? { ...found, text: pathOf(found.text) } : found);
     if (HOME.test(found.text))
       faults.push(`${found.from} begins with ~, which only a shell expands: write the whole path`);
   }

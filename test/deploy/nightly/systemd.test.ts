@@ -22,6 +22,7 @@ import { ROOT, textOf } from '../../support/source.ts';
 import { describeWith } from '../../support/examples.ts';
 import { ROLES } from '../edges.ts';
 import { Machine, machineMissing } from '../machine.ts';
+import type { Started } from '../machine.ts';
 import type { Executed } from '../pod.ts';
 
 jest.setTimeout(180_000);
@@ -29,7 +30,7 @@ jest.setTimeout(180_000);
 const FOLDER = 'deploy/systemd';
 const SETTINGS = { acceptor: acceptorSettings, proposer: proposerSettings, learner: learnerSettings };
 
-const UNITS = [...ROLES, 'console'] as const;
+const UNITS = [...ROLES, 'node', 'console'] as const;
 type Unit = (typeof UNITS)[number];
 
 /** The name of its file; with an id, that of a unit that runs. */
@@ -122,29 +123,43 @@ describe('the unit of the console', () => {
   });
 });
 
+test('the unit of a node is as hardened as that of a learner, and stops the units of its members', () => {
+  const own = unitOf('node');
+  const differing = [...unitOf('learner')].filter(([name, values]) => own.get(name)?.join() !== values.join());
+  expect(differing.map(([name]) => name).join(' ')).toBe(
+    'Description After WorkingDirectory EnvironmentFile Environment ExecStart TimeoutStopSec User Group StateDirectory MemoryMax LimitNOFILE',
+  );
+  const members = ROLES.map((role) => nameOf(role, '1')).join(' ');
+  expect([own.get('Conflicts'), own.get('After')!.at(-1)]).toEqual([[members], members]);
+});
+
 describeWith({ missing: machineMissing }, 'up.sh', () => {
   let machine: Machine;
   let up: Executed;
 
+  let running: Started[] = [];
+
   /** As systemd starts a unit. */
-  function start(name: string): void {
+  function start(name: string): Started {
     const [, role, id] = /^synod-(\w+)@(\d)$/.exec(name) ?? [];
     const unit = unitOf(role as Unit, id);
     const one = (key: string): string => unit.get(key)?.[0] ?? '';
     const command = one('ExecStart').replace('/usr/bin/node /opt/synod', `/var/node ${ROOT}`);
-    const state = unit.has('StateDirectory')
-      ? `install -d -m 0700 -o ${one('User')} /var/lib/${one('StateDirectory')};`
-      : '';
-    machine.start({
+    const state = (one('StateDirectory').match(/\S+/g) ?? [])
+      .map((path) => `install -d -m 0700 /var/lib/${path}; chown -R ${one('User')}: /var/lib/${path};`)
+      .join(' ');
+    return machine.start({
       args: [
         'sh',
         '-c',
-        `${state} exec setpriv --reuid ${one('User')} --regid ${one('Group')} --clear-groups ${command}`,
+        `${state} exec setpriv --reuid ${one('User')} --regid ${one('Group')} --init-groups ${command}`,
       ],
       cwd: one('WorkingDirectory'),
       env: environmentOf(unit, machine.path('')),
     });
   }
+
+  const enabled = (): string[] => readFileSync(machine.path('/var/enabled'), 'utf8').match(/\S+/g) ?? [];
 
   const sh = (line: string): Promise<Executed> =>
     machine.run({ args: ['sh', '-c', `synodctl() { node ${ROOT}/bin/synodctl.mjs "$@"; }; ${line}`] });
@@ -154,17 +169,19 @@ describeWith({ missing: machineMissing }, 'up.sh', () => {
     machine = await Machine.start();
     mkdirSync(machine.path('/var/bin'));
     for (const [name, script] of Object.entries({
-      ssh: `exec "${ROOT}\${3#/opt/synod}"`,
-      systemctl: '[ "$1" != enable ] || echo "$3" >>/var/enabled',
+      ssh: `script=$3; shift 3; exec "${ROOT}\${script#/opt/synod}" "$@"`,
+      systemctl: `verb=$1; shift; case $verb in
+        enable) grep -qx "$2" /var/enabled || echo "$2" >>/var/enabled ;;
+        is-enabled) printf '%s\\n' "$@" | grep -qxf /var/enabled ;;
+      esac`,
     }))
       writeFileSync(machine.path(`/var/bin/${name}`), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     // Node may be where only root can reach it.
     await sh(`touch /var/enabled /var/node; mount --bind ${process.execPath} /var/node`);
-    const running = sh(`PATH=/var/bin:$PATH ${ROOT}/${FOLDER}/up.sh /var/prod 10.0.0.1 10.0.0.2 10.0.0.3`);
-    const enabled = (): string[] => readFileSync(machine.path('/var/enabled'), 'utf8').match(/\S+/g) ?? [];
+    const upping = sh(`PATH=/var/bin:$PATH ${ROOT}/${FOLDER}/up.sh /var/prod 10.0.0.1 10.0.0.2 10.0.0.3`);
     await eventually('nine units are enabled', () => enabled().length === 9);
-    for (const name of enabled()) start(name);
-    up = await running;
+    running = enabled().map(start);
+    up = await upping;
   });
   afterAll(() => machine.stop());
 
@@ -188,6 +205,32 @@ describeWith({ missing: machineMissing }, 'up.sh', () => {
     expect(out).toBe([1, 2, 3].map((id) => `/etc/synod/learner-${id}/tls.key\n`).join(''));
     const installed = await sh(`tar -C /var/prod -c authority | ${ROOT}/${FOLDER}/install.sh`);
     expect([installed.code, existsSync(machine.path('/etc/synod/authority'))]).toEqual([64, false]);
+  });
+
+  test('a cluster moves into nodes and back with its data, and both shapes work together', async () => {
+    const ctl = (words: string): Promise<Executed> => sh(`. /var/prod/connect.sh; synodctl ${words}`);
+    // All at once, so that no member can copy from another what it did not find on its disk.
+    const restartAs = async (units: readonly string[]): Promise<void> => {
+      for (const { child } of running) child.kill('SIGTERM');
+      for (const { ended } of running) expect(await ended).toMatchObject({ code: 0 });
+      running = units.map(start);
+      await eventually('all are ready', async () => (await ctl('status')).code === 0, undefined, 1_000);
+    };
+    await restartAs([1, 2, 3].map((id) => `synod-node@${id}`));
+    expect((await ctl('kv get greeting')).out).toContain('hello');
+    expect(await ctl('kv put greeting moved')).toMatchObject({ code: 0 });
+    await restartAs(['synod-node@3', ...[1, 2].flatMap((id) => ROLES.map((role) => `synod-${role}@${id}`))]);
+    expect((await ctl('kv get greeting')).out).toContain('moved');
+  });
+
+  test('--node is for new machines, and the others keep their shape', async () => {
+    writeFileSync(machine.path('/var/enabled'), 'synod-node@1\nsynod-learner@2\n');
+    const again = await sh(`PATH=/var/bin:$PATH ${ROOT}/${FOLDER}/up.sh --node /var/prod 10.0.0.1 10.0.0.2 10.0.0.3`);
+    expect(again).toMatchObject({ code: 0, err: expect.stringContaining('acceptor-2 stays a process of its own') });
+    const shapes = ['synod-node@1', 'synod-learner@2', 'synod-acceptor@2', 'synod-proposer@2', 'synod-node@3'];
+    expect(enabled()).toEqual(shapes);
+    const installed = await sh(`tar -C /var/prod -c learner-1 | PATH=/var/bin:$PATH ${ROOT}/${FOLDER}/install.sh`);
+    expect([installed.code, enabled()]).toEqual([0, shapes]);
   });
 });
 
@@ -257,7 +300,8 @@ traced('the system calls', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test.each(UNITS)('of the %s are allowed by its unit', async (role) => {
+  // A node makes the calls of its roles, and has their filter.
+  test.each(UNITS.filter((role) => role !== 'node'))('of the %s are allowed by its unit', async (role) => {
     const [grpc = 0, http = 0, other = 0, store = 0] = await freePorts(4);
     const at = `127.0.0.1:${grpc}`;
     const elsewhere = [2, 3].map((id) => `${id}=127.0.0.${id}:${other}`).join(',');

@@ -1,0 +1,54 @@
+/** The settings of `synod node` itself. Those of its members are in their directories. */
+import { basename, resolve } from 'node:path';
+import * as z from 'zod';
+import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
+import type { RoleProgram } from '../../shared/host/main.ts';
+import { optional, setting, size, text } from '../../shared/process/config/values.ts';
+
+/** A member's directory, as `synodctl init` makes it. */
+export interface MemberFolder {
+  readonly role: RoleProgram['role'];
+  /** `acceptor-1` */
+  readonly name: string;
+  readonly path: string;
+}
+
+export const nodeSettings = z.object({
+  members: setting<readonly MemberFolder[]>(
+    'DIR,…',
+    {
+      describe:
+        'the directories of its members, from synodctl init, such as acceptor-1,proposer-1,learner-1; the settings of each are in DIR/member.env, and in DIR.env, which wins',
+    },
+    (given) => {
+      const value: MemberFolder[] = [];
+      for (const part of given.split(',')) {
+        const path = resolve(part.trim());
+        const name = basename(path);
+        const role = /^(acceptor|proposer|learner)-\d+$/.exec(name)?.[1] as MemberFolder['role'] | undefined;
+        if (role === undefined)
+          return { must: 'must be directories with names such as acceptor-1,proposer-1,learner-1' };
+        if (value.some((each) => each.role === role))
+          return { must: `must name at most one ${role}, since those of one process would fail together` };
+        value.push({ role, name, path });
+      }
+      return { value };
+    },
+  ),
+  data: optional(
+    text({
+      describe:
+        "the directory above the members' data directories, such as DIR/acceptor-1; a member's own setting wins",
+      form: 'DIR',
+    }),
+  ),
+  memory: optional(
+    size({
+      describe:
+        'the memory budget of the process (default: half of the heap or of the container); members with a setting of their own get that much of it, and the others divide the rest, the learner with a double share',
+      min: MEMORY_BYTES_MIN,
+    }),
+  ),
+});
+
+export type NodeConfig = z.output<typeof nodeSettings>;

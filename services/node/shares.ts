@@ -1,0 +1,55 @@
+/** What a role would take for itself in a process of its own is divided among the members of a node (R14). */
+import { SynodError } from '../../shared/base/errors.ts';
+import type { ConfiguredRole } from '../../shared/host/main.ts';
+import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
+import { sizeText } from '../../shared/process/config/values.ts';
+import { heapLimit } from '../../shared/process/heap.ts';
+import { connectionsMaxOf } from '../../shared/rpc/descriptors.ts';
+import { logsMaxOf } from '../acceptor/config.ts';
+import type { AcceptorConfig } from '../acceptor/config.ts';
+
+/** The learner has the state, and the clients of stores. */
+const WEIGHTS = { acceptor: 1, proposer: 1, learner: 2 } as const;
+const MIB = 1024 ** 2;
+
+/** The members, with their shares of the memory budget, the heap and the file descriptors. Throws INVALID_ARGUMENT. */
+export function withShares(members: readonly ConfiguredRole[], memoryBytes: number): ConfiguredRole[] {
+  const bytesOf = divide(members, memoryBytes);
+  const connections = Math.ceil(connectionsMaxOf(Infinity) / members.length);
+  // Each log takes heap at the acceptor, and as much again at the learner.
+  const heapBytes = heapLimit() / (members.some(({ program }) => program.role === 'learner') ? 2 : 1);
+  return members.map((member) => {
+    const { program, config, shown } = member;
+    const memory = bytesOf(member);
+    return {
+      ...member,
+      config: {
+        ...config,
+        memory,
+        'connections.max': Math.min(config['connections.max'], connections),
+        ...(program.role === 'acceptor' && { 'logs.max': logsMaxOf(config as AcceptorConfig, heapBytes) }),
+      },
+      shown: { memory: `${mib(memory)} (its share of ${mib(memoryBytes)})`, ...shown },
+    };
+  });
+}
+
+function divide(members: readonly ConfiguredRole[], bytes: number): (member: ConfiguredRole) => number {
+  const sum = (of: (member: ConfiguredRole) => number): number => members.reduce((total, each) => total + of(each), 0);
+  const taken = sum(({ config }) => config.memory ?? 0);
+  const weightOf = ({ program, config }: ConfiguredRole): number =>
+    config.memory === undefined ? WEIGHTS[program.role] : 0;
+  const weights = sum(weightOf);
+  const needed = taken + weights * MEMORY_BYTES_MIN;
+  if (needed > bytes)
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `Cannot start: the memory budget of this process is ${mib(bytes)}, and its members need ${sizeText(needed)}. ` +
+        `Raise --memory, which is by default half of the heap or of the container${taken > 0 ? ", or lower the members' own settings of memory" : ''}`,
+    );
+  return (member) => member.config.memory ?? Math.floor(((bytes - taken) * weightOf(member)) / weights);
+}
+
+function mib(bytes: number): string {
+  return `${Math.floor(bytes / MIB)}MiB`;
+}

@@ -1,0 +1,105 @@
+/** Three hosts on this machine, each a `synod node` with an acceptor, a proposer and a learner. */
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { NO_TLS, certify, filesFor, tlsVariables } from '../../services/local/certificates.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
+import { Held } from '../../services/local/launcher.ts';
+import { ROLES, claimPortBase, layout } from '../../services/local/layout.ts';
+import type { Member, Role } from '../../services/local/layout.ts';
+import { RoleProcess } from '../../services/local/role-process.ts';
+import { showSecrets } from '../../shared/rpc/keyring.ts';
+import { eventually } from '../support/cluster.ts';
+import { createCluster } from '../support/init.ts';
+
+/** What a comparison needs of a cluster. What is done to a member of a node is done to all of that node. */
+export type Members = Pick<Cluster, 'members' | 'addresses' | 'tls' | 'pid' | 'kill' | 'restart' | 'stop'> & {
+  readonly ready: () => Promise<void>;
+};
+
+const CLUSTER = 'bench';
+const READY_MS_MAX = 300_000;
+// Compiled, this file is dist/test/bench/nodes.js.
+const MAIN = fileURLToPath(new URL('../../services/node/main.js', import.meta.url));
+
+/** In an empty folder. Resolves when they are ready; if it throws, nothing runs. */
+export async function startNodes(data: string, hasTls: boolean, signal: AbortSignal): Promise<Members> {
+  const { base, release } = await claimPortBase();
+  const members = layout({ acceptors: 3, proposers: 3, learners: 3 }, base, data);
+  const ofRole = (role: Role): Member[] => members.filter((each) => each.role === role);
+  const secret = hasTls ? undefined : randomBytes(32).toString('hex');
+  const tls = hasTls ? filesFor(data, 'operator/admin') : undefined;
+  const nodes = ofRole('learner').map((learner) => nodeOf(learner, data, tls?.ca));
+  const node = (id: number): RoleProcess => nodes[id - 1] as RoleProcess;
+  const held = new Held();
+  held.add(release);
+  held.add(showSecrets(() => secret));
+  held.add(() => Promise.all(nodes.map((each) => each.stop())));
+  const isReady = async (each: RoleProcess): Promise<boolean> => {
+    signal.throwIfAborted();
+    if (each.pid === undefined) throw new Error(`node ${each.member.id} does not run: ${each.lastEnd}`);
+    return (await each.whyNotReady()) === undefined;
+  };
+  const ready = async (): Promise<void> => {
+    await Promise.all(nodes.map((each) => eventually(`${each.name} is ready`, () => isReady(each), READY_MS_MAX)));
+  };
+  try {
+    if (hasTls) await certify(data, CLUSTER, members);
+    for (const member of members) writeSettings(member, members, data, secret);
+    for (const each of nodes) each.start();
+    const acceptors = new Map(ofRole('acceptor').map(({ id, grpc }) => [id, grpc]));
+    await Promise.all([createCluster(CLUSTER, acceptors, { tls, secret }), ready()]);
+  } catch (error) {
+    await held.release();
+    throw error;
+  }
+  return {
+    members,
+    tls,
+    ready,
+    addresses: (role) => ofRole(role).map(({ grpc }) => grpc),
+    pid: (_, id) => node(id).pid,
+    kill: (_, id, name = 'SIGKILL') => node(id).signal(name),
+    restart: (_, id) => node(id).restartNow(),
+    stop: () => held.release(),
+  };
+}
+
+/** It counts as ready when its learner is. */
+function nodeOf(learner: Member, data: string, ca: string | undefined): RoleProcess {
+  const folders = ROLES.map((role) => folderOf({ role, id: learner.id }, data));
+  return new RoleProcess({
+    member: learner,
+    command: () => ({ command: process.execPath, arguments: [MAIN] }),
+    arguments: ['--members', folders.join(), '--data', data],
+    // The threads of deploy/systemd/synod-node@.service.
+    env: { ...NO_TLS, UV_THREADPOOL_SIZE: '16' },
+    ca,
+    restart: false,
+    logFolder: join(data, 'logs'),
+    say: () => undefined,
+    onRefused: () => undefined,
+  });
+}
+
+/** Without a secret, it has TLS. */
+function writeSettings(member: Member, all: readonly Member[], data: string, secret: string | undefined): void {
+  const listOf = (role: Role): string =>
+    all.flatMap((each) => (each.role === role ? `${each.id}=${each.grpc}` : [])).join();
+  const variables = Object.entries({
+    SYNOD_CLUSTER: CLUSTER,
+    SYNOD_ID: String(member.id),
+    SYNOD_LISTEN: member.grpc,
+    ...Object.fromEntries(ROLES.map((role) => [`SYNOD_${role.toUpperCase()}S`, listOf(role)])),
+    ...(member.etcd !== undefined && { SYNOD_ETCD_LISTEN: member.etcd }),
+    ...(secret === undefined ? tlsVariables(filesFor(data, member)) : { SYNOD_SECRET: secret }),
+  });
+  const folder = folderOf(member, data);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'member.env'), variables.map(([name, value]) => `${name}="${value}"\n`).join(''));
+}
+
+function folderOf({ role, id }: Pick<Member, 'role' | 'id'>, data: string): string {
+  return join(data, 'settings', `${role}-${id}`);
+}
