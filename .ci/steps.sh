@@ -200,6 +200,13 @@ fetch_seaweedfs() {
   micromamba create -y -q -p "$temp/seaweedfs" -c conda-forge seaweedfs=4.18
 }
 
+# What test/kubernetes needs beside the control plane.
+fetch_node_programs() {
+  apt_install containerd runc containernetworking-plugins iptables conntrack iproute2 buildah debootstrap prometheus || return 1
+  micromamba install -y -q -p "$temp/kubernetes" -c conda-forge kubernetes-node=1.34.3 coredns=1.8.4 kubernetes-helm=4.2.0 || return 1
+  [ -d "$temp/seaweedfs" ] || fetch_seaweedfs
+}
+
 fetch_patroni() {
   apt_install postgresql patroni python3-etcd
 }
@@ -209,4 +216,4 @@ CHAOS_SEED="${CHAOS_SEED:-8}"
 SIM_FROM="${SIM_FROM:-1}"
 
 export temp NODE_24
-export -f system_packages apt_install install_packages fetch_node_24 fetch_control_plane fetch_renderers fetch_seaweedfs fetch_patroni
+export -f system_packages apt_install install_packages fetch_node_24 fetch_control_plane fetch_renderers fetch_seaweedfs fetch_node_programs fetch_patroni

@@ -23,20 +23,15 @@ export interface Image {
 /** Commands that are run as they stand. Others change what the base image brings, which is not here. */
 const RUN_HERE = /^(npm run build|npx --no-install buf build|find dist|chmod -R)/;
 
-export interface AssembleOptions {
-  /** Take what the repository has built for what the steps would build, which is the same and takes half a minute. Default false. */
-  readonly built?: boolean;
-}
-
 /** Makes the image in a folder. Throws where a step fails. */
-export function assembleImage(folder: string, options: AssembleOptions = {}): Image {
+export function assembleImage(folder: string): Image {
   const { stages } = parseDockerfile(textOf(ROOT, DOCKERFILE));
   const roots = new Map<string, string>();
   let last = '';
   for (const [at, stage] of stages.entries()) {
     last = join(folder, stage.name ?? String(at));
     roots.set(stage.name ?? String(at), last);
-    buildStage(stage, last, roots, options);
+    buildStage(stage, last, roots);
   }
   const { instructions } = stages.at(-1)!;
   const only = (word: string): Instruction => instructions.find((each) => each.word === word)!;
@@ -49,19 +44,14 @@ export function assembleImage(folder: string, options: AssembleOptions = {}): Im
   };
 }
 
-function buildStage(
-  stage: Stage,
-  root: string,
-  roots: ReadonlyMap<string, string>,
-  { built = false }: AssembleOptions,
-): void {
+function buildStage(stage: Stage, root: string, roots: ReadonlyMap<string, string>): void {
   mkdirSync(root, { recursive: true });
   let workdir = '/';
   for (const instruction of stage.instructions) {
     const { word, rest } = instruction;
     if (word === 'WORKDIR') mkdirSync(join(root, (workdir = rest)), { recursive: true });
     else if (word === 'COPY') copy(rest, join(root, workdir), root, roots);
-    else if (word === 'RUN') runStep(rest, join(root, workdir), built);
+    else if (word === 'RUN') runStep(rest, join(root, workdir));
   }
 }
 
@@ -80,17 +70,12 @@ function copy(rest: string, workdir: string, root: string, roots: ReadonlyMap<st
   }
 }
 
-function runStep(command: string, cwd: string, built: boolean): void {
+function runStep(command: string, cwd: string): void {
   if (command.startsWith('npm ci')) {
     installPackages(join(cwd, 'node_modules'), command.includes('--omit=dev'));
     return;
   }
   if (!RUN_HERE.test(command)) return;
-  if (built && !command.startsWith('chmod')) {
-    const parts = command.startsWith('npm run build') ? ['shared', 'services', 'synod.binpb'] : [];
-    for (const part of parts) cpSync(join(ROOT, 'dist', part), join(cwd, 'dist', part), { recursive: true });
-    return;
-  }
   execFileSync('sh', ['-c', command], { cwd, stdio: ['ignore', 'ignore', 'inherit'] });
 }
 

@@ -6,7 +6,12 @@ import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
-import type { Executed } from './pod.ts';
+
+export interface Executed {
+  readonly code: number | null;
+  readonly out: string;
+  readonly err: string;
+}
 
 /** Why there can be none here; undefined where there can. */
 export const machineMissing =

@@ -3,7 +3,7 @@
 
 set -euo pipefail
 
-CLUSTER=synod
+CLUSTER="${SYNOD_KIND_CLUSTER:-synod}"
 NAMESPACE=synod
 IMAGE=synod:kind
 # The node image: Kubernetes 1.32, the version that the manifests are made for. Another by SYNOD_KIND_NODE.

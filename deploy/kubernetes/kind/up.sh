@@ -7,11 +7,12 @@ usage() {
   cat <<TEXT
 up.sh: makes a kind cluster, builds and loads the image, applies the overlay, waits until all is ready.
 
-  --no-build   take the image $IMAGE as it is
-  --help       this text
+  --no-build     take the image $IMAGE as it is
+  --no-install   stop before the overlay is applied
+  --help         this text
 
 It can be run again: what is there already is kept and brought up to date.
-SYNOD_KIND_NODE names another node image (now $NODE_IMAGE).
+SYNOD_KIND_NODE names another node image (now $NODE_IMAGE), and SYNOD_KIND_CLUSTER another cluster.
 
 Example:
   deploy/kubernetes/kind/up.sh
@@ -21,10 +22,12 @@ TEXT
 }
 
 build=true
+install=true
 existed=false
 for argument in "$@"; do
   case "$argument" in
     --no-build) build=false ;;
+    --no-install) install=false ;;
     --help | -h)
       usage
       exit 0
@@ -48,7 +51,7 @@ if kind get clusters 2>/dev/null | grep -qx "$CLUSTER"; then
   echo "The kind cluster $CLUSTER is there already."
   existed=true
 else
-  kind create cluster --config "$here/cluster.yaml" --image "$NODE_IMAGE" --wait 180s
+  kind create cluster --name "$CLUSTER" --config "$here/cluster.yaml" --image "$NODE_IMAGE" --wait 180s
 fi
 
 echo "Loading $IMAGE onto the nodes …"
@@ -62,6 +65,8 @@ else
   podman save --format oci-archive --output "$archive" "docker.io/library/$IMAGE"
   kind load image-archive "$archive" --name "$CLUSTER"
 fi
+
+[ "$install" = true ] || exit 0
 
 # A Job cannot be changed. The new one goes on where this one was.
 on_cluster delete job synod-init --ignore-not-found

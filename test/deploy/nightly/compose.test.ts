@@ -18,7 +18,7 @@ import { ROLES } from '../edges.ts';
 import type { Role } from '../edges.ts';
 import { Machine, machineMissing } from '../machine.ts';
 import type { Command } from '../machine.ts';
-import type { Executed } from '../pod.ts';
+import type { Executed } from '../machine.ts';
 import { heapBytes } from '../restricted.ts';
 
 jest.setTimeout(300_000);

@@ -23,7 +23,7 @@ import { describeWith } from '../../support/examples.ts';
 import { ROLES } from '../edges.ts';
 import { Machine, machineMissing } from '../machine.ts';
 import type { Started } from '../machine.ts';
-import type { Executed } from '../pod.ts';
+import type { Executed } from '../machine.ts';
 
 jest.setTimeout(180_000);
 

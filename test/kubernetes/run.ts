@@ -1,0 +1,33 @@
+/** Programs and files, from the root of the repository. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+
+/** This file runs from dist. */
+export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+
+export const fileOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+
+export interface Ran {
+  readonly code: number | null;
+  readonly out: string;
+  readonly err: string;
+}
+
+export async function attempt([program = '', ...args]: readonly string[], input = ''): Promise<Ran> {
+  const child = spawn(program, args, { cwd: ROOT });
+  // A program may end before it has read its input; its exit code tells.
+  child.stdin.on('error', () => undefined).end(input);
+  const [out, err] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')]);
+  return { code: child.exitCode, out, err };
+}
+
+/** Resolves with its output. Rejects with what it said if it fails. */
+export async function run(command: readonly string[], input?: string): Promise<string> {
+  const { code, out, err } = await attempt(command, input);
+  if (code !== 0) throw new Error(`${command.join(' ')}\n${out.slice(-4_000)}${err.slice(-4_000)}`);
+  return out;
+}

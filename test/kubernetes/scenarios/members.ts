@@ -1,0 +1,101 @@
+/** What happens to members while the cluster goes on. */
+import assert from 'node:assert/strict';
+import { ROLES, TIMEOUT, until } from '../kube.ts';
+import type { Kube } from '../kube.ts';
+import { run } from '../run.ts';
+import type { Scenario } from './scenario.ts';
+
+const STORE_LOG = 'synod.machine.store.1';
+
+export const rolls = ROLES.map((role): Scenario => ({
+  name: `roll the ${role}s`,
+  async run({ kube }) {
+    await kube.kubectl(`rollout restart statefulset/synod-${role}`);
+    await kube.rolledOut(`statefulset/synod-${role}`);
+  },
+}));
+
+/** From the node: deleting a pod, even by force, lets the leader hand its logs over. */
+async function killLeader(kube: Kube, log: string): Promise<void> {
+  const leader = (await kube.status())?.logs.find((each) => each.log === log)?.leader;
+  assert(typeof leader === 'number', `${log} has a leader`);
+  const look = async () => {
+    const [pod] = await kube.pods(`--field-selector=metadata.name=synod-proposer-${leader}`);
+    const [container] = pod?.status?.containerStatuses ?? [];
+    assert(container);
+    return { ...container, node: pod?.spec?.nodeName ?? '' };
+  };
+  const { node, containerID = '', restartCount } = await look();
+  const kill = [
+    'ctr',
+    '--namespace=k8s.io',
+    'tasks',
+    'kill',
+    '--signal=KILL',
+    containerID.replace('containerd://', ''),
+  ];
+  await run(kube.platform.onNode(node, kill));
+  await until('the proposer is back', () => look().then((now) => now.restartCount > restartCount && now.ready));
+}
+
+export const kill: Scenario = {
+  name: "kill the log's leader, then the store's",
+  async run({ kube, load }) {
+    await killLeader(kube, load.name);
+    await load.goesOn();
+    await killLeader(kube, STORE_LOG);
+  },
+};
+
+export function scale(from: number, to: number): Scenario {
+  return {
+    name: `scale the acceptors from ${from} to ${to}`,
+    async run({ kube }) {
+      await kube.kubectl(`scale statefulset/synod-acceptor --current-replicas=${from} --replicas=${to}`);
+      const pods = '--selector=app.kubernetes.io/component=acceptor';
+      await kube.rolledOut('statefulset/synod-acceptor');
+      await until(`there are ${to} pods`, async () => (await kube.pods(pods)).length === to);
+      const ids = Array.from({ length: to }, (_, at) => at + 1);
+      assert.deepEqual((await kube.status())?.configuration?.acceptors, ids);
+    },
+  };
+}
+
+/** As in the manual. Resolves when the new pod runs. */
+async function loseVolume(kube: Kube, pod: string): Promise<void> {
+  await kube.kubectl(`delete pvc data-${pod} --wait=false`);
+  await kube.kubectl(`delete pod ${pod}`);
+  await kube.kubectl(`wait --for=create pod/${pod} ${TIMEOUT}`);
+  await kube.kubectl(`wait --for=jsonpath={.status.containerStatuses[0].started}=true pod/${pod} ${TIMEOUT}`);
+}
+
+/** Only asks whether acceptor 1 may be evicted, as a drain would. */
+async function mayEvict(kube: Kube): Promise<boolean> {
+  const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'synod-acceptor-1' } };
+  const path = '/api/v1/namespaces/synod/pods/synod-acceptor-1/eviction?dryRun=All';
+  const { code, err } = await kube.attempt(`create --raw ${path} --filename=-`, JSON.stringify(eviction));
+  if (code !== 0) assert.match(err, /disruption budget/);
+  return code === 0;
+}
+
+export const loseAcceptorVolume: Scenario = {
+  name: "lose an acceptor's volume",
+  async run({ kube }) {
+    await loseVolume(kube, 'synod-acceptor-3');
+    await until('acceptor 3 is a standby', async () =>
+      (await kube.status())?.members.some(({ role, id, state }) => `${role} ${id} ${state}` === 'acceptor 3 spare'),
+    );
+    assert(!(await mayEvict(kube)), 'no other acceptor can be evicted meanwhile');
+    await kube.ctl('acceptor replace 3 --yes --timeout 120');
+    await kube.rolledOut('statefulset/synod-acceptor');
+    await until('an acceptor can be evicted again', () => mayEvict(kube));
+  },
+};
+
+export const loseLearnerVolume: Scenario = {
+  name: "lose a learner's volume",
+  async run({ kube }) {
+    await loseVolume(kube, 'synod-learner-3');
+    await kube.rolledOut('statefulset/synod-learner');
+  },
+};
