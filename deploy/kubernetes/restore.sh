@@ -37,7 +37,12 @@ ROLES=(acceptor proposer learner)
 k() { kubectl --namespace "$namespace" "$@"; }
 # of WORKLOAD FIELD  A field of its pods.
 of() { k get "$1" --output "jsonpath={.spec.template.$2}"; }
-exists() { [ -n "$(k get "$1" --ignore-not-found --output name)" ]; }
+# exists ARGUMENTS…  Whether `kubectl get` finds anything. An API server that does not answer is no "no".
+exists() {
+  local found
+  found="$(k get "$@" --ignore-not-found --output name)" || exit
+  [ -n "$found" ]
+}
 
 acceptors="$(k get statefulsets --selector app.kubernetes.io/part-of=synod,app.kubernetes.io/component=acceptor --output name)"
 [ "$(wc -w <<<"$acceptors")" -eq 1 ] || fail 1 "the namespace $namespace must have exactly one installation of Synod"
@@ -51,7 +56,7 @@ setting() { k get "$settings" --output "jsonpath={.data.$1}"; }
 # replicas WORKLOAD  As before the first run of this script that was cut off.
 replicas() {
   local both
-  both="$(k get "$1" --output 'jsonpath={.spec.replicas} {.metadata.annotations.synod/replicas-before-restore}')"
+  both="$(k get "$1" --output 'jsonpath={.spec.replicas} {.metadata.annotations.synod/replicas-before-restore}')" || return
   both="${both% }"
   echo "${both#* }"
 }
@@ -60,7 +65,8 @@ replicas() {
 [[ "$(setting SYNOD_ACCEPTORS)" =~ ^1-([3-7])=[^,]*$ ]] || fail 1 "SYNOD_ACCEPTORS in $settings must have the form 1-N=…"
 founders="${BASH_REMATCH[1]}"
 quorum="$(setting SYNOD_QUORUM)"
-[ -z "$(setting SYNOD_CLUSTER)" ] || fail 1 'the settings name the id of the old cluster: first remove SYNOD_CLUSTER (cluster.id with Helm)'
+pinned="$(setting SYNOD_CLUSTER)"
+[ -z "$pinned" ] || fail 1 'the settings name the id of the old cluster: first remove SYNOD_CLUSTER (cluster.id with Helm)'
 [ "$(replicas "statefulset/$acceptors")" -ge "$founders" ] || fail 1 "first scale the acceptors to $founders: SYNOD_ACCEPTORS names so many"
 
 backup="deployment/$(named backup)"
@@ -105,7 +111,7 @@ for workload in "${stopped[@]}"; do
 done
 k scale --replicas=0 "${stopped[@]}"
 release
-while [ -n "$(k get pods --selector 'app.kubernetes.io/part-of=synod,apps.kubernetes.io/pod-index' --output name)" ]; do sleep 3; done
+while exists pods --selector app.kubernetes.io/part-of=synod,apps.kubernetes.io/pod-index; do sleep 3; done
 
 echo 'Mounting their volumes. If one is on a node that is gone, delete its claim …'
 for claim in $others; do hold "$claim" "deployment/$(named ctl)" '{}'; done

@@ -5,9 +5,14 @@ import { TIMEOUT } from './kube.ts';
 import type { Kube } from './kube.ts';
 import { ROOT, run } from './run.ts';
 
+interface Changes {
+  readonly settings?: Readonly<Record<string, string>>;
+  readonly acceptors?: number;
+}
+
 export interface Installer {
   /** Installs, or brings up to date. */
-  apply(settings?: Readonly<Record<string, string>>): Promise<void>;
+  apply(changes?: Changes): Promise<void>;
   uninstall(): Promise<void>;
   /** Its own test, if it has one. */
   test?(): Promise<void>;
@@ -24,11 +29,11 @@ export function helm({ platform }: Kube): Installer {
     image: { repository: 'synod', tag: 'kind' },
     resources: { requests: REQUESTS },
     backup: { enabled: true, secret: 'synod-backup' },
-    networkPolicies: { enabled: true },
+    networkPolicies: { enabled: true, wholeNamespace: true },
   };
   return {
-    apply: (settings = {}) =>
-      call('upgrade --install synod deploy/helm/synod --wait --values=-', JSON.stringify({ ...values, settings })),
+    apply: ({ settings = {}, acceptors: replicas = 3 } = {}) =>
+      call('upgrade --install synod deploy/helm/synod --wait --values=-', JSON.stringify({ ...values, settings, acceptors: { replicas } })),
     uninstall: () => call('uninstall synod --wait'),
     test: () => call('test synod'),
   };
@@ -38,7 +43,7 @@ export function helm({ platform }: Kube): Installer {
 export function kustomize(kube: Kube, folder: string): Installer {
   const manifests = relative(folder, join(ROOT, 'deploy/kubernetes'));
   const small = [{ op: 'replace', path: '/spec/template/spec/containers/0/resources/requests', value: REQUESTS }];
-  const overlay = (settings: object): string => {
+  const overlay = ({ settings = {}, acceptors = 3 }: Changes = {}): string => {
     const literals = Object.entries(settings).map((pair) => pair.join('='));
     const kustomization = {
       namespace: 'synod',
@@ -47,6 +52,7 @@ export function kustomize(kube: Kube, folder: string): Installer {
         (name) => `${manifests}/components/${name}`,
       ),
       images: [{ name: 'synod', newTag: 'kind' }],
+      replicas: [{ name: 'synod-acceptor', count: acceptors }],
       configMapGenerator: [{ name: 'synod', behavior: 'merge', literals }],
       patches: [{ target: { kind: 'StatefulSet' }, patch: JSON.stringify(small) }],
     };
@@ -54,12 +60,12 @@ export function kustomize(kube: Kube, folder: string): Installer {
     return folder;
   };
   return {
-    async apply(settings = {}) {
+    async apply(changes) {
       await kube.kubectl('delete job synod-init --ignore-not-found');
-      await kube.kubectl('apply --kustomize', overlay(settings));
+      await kube.kubectl('apply --kustomize', overlay(changes));
     },
     async uninstall() {
-      await kube.kubectl('delete --selector=!synod/keep --ignore-not-found --kustomize', overlay({}));
+      await kube.kubectl('delete --selector=!synod/keep --ignore-not-found --kustomize', overlay());
     },
   };
 }

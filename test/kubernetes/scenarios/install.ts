@@ -55,7 +55,7 @@ export const upgrade: Scenario = {
   async run({ kube, installer }) {
     const uids = async (): Promise<unknown[]> => (await kube.pods(MEMBERS)).map(({ metadata }) => metadata?.uid);
     const before = await uids();
-    await installer.apply({ SYNOD_STOP_GRACE: '6s' });
+    await installer.apply({ settings: { SYNOD_STOP_GRACE: '6s' } });
     await kube.rolledOut();
     const old = (await uids()).filter((uid) => before.includes(uid));
     assert.deepEqual(old, [], 'every member has a new pod');

@@ -50,8 +50,8 @@ export const kill: Scenario = {
 export function scale(from: number, to: number): Scenario {
   return {
     name: `scale the acceptors from ${from} to ${to}`,
-    async run({ kube }) {
-      await kube.kubectl(`scale statefulset/synod-acceptor --current-replicas=${from} --replicas=${to}`);
+    async run({ kube, installer }) {
+      await installer.apply({ acceptors: to });
       const pods = '--selector=app.kubernetes.io/component=acceptor';
       await kube.rolledOut('statefulset/synod-acceptor');
       await until(`there are ${to} pods`, async () => (await kube.pods(pods)).length === to);
