@@ -18,7 +18,7 @@ const BUILD_STAMP = at('dist', '.synod-stamp');
 /** What the build reads; the same folders as in tsconfig.build.json. */
 const SOURCES = [
   ...['shared', 'services', 'docs/learn/code', 'deploy/helm', 'deploy/local', 'deploy/monitoring', 'proto'],
-  ...['sim', 'model', 'bench', 'chaos', 'linear', 'counts', 'etcd', 'console', 'support', 'upgrade'].map(
+  ...['sim', 'model', 'bench', 'chaos', 'linear', 'counts', 'etcd', 'kubernetes', 'console', 'support', 'upgrade'].map(
     (name) => `test/${name}`,
   ),
 ];

@@ -9,9 +9,8 @@ import type { IService } from 'kubernetes-models/v1';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
 import { wrongAddresses } from '../addresses.ts';
 import { ROLES } from '../edges.ts';
-import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects } from '../kustomize.ts';
+import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects, statefulSet } from '../kustomize.ts';
 import type { KubeObject } from '../kustomize.ts';
-import { statefulSet } from '../pod-cluster.ts';
 import { allows } from '../policy.ts';
 import type { End } from '../policy.ts';
 
