@@ -34,7 +34,8 @@ wrap() {
   [ ! -e "$folder/$1.tar" ] || return 0
   program="$(command -v "$2")"
   install -D "$program" "$work/$1/bin/$2"
-  for library in $(ldd "$program" | grep -o '/[^ ]*'); do install -D "$library" "$work/$1$library"; done
+  # With those of a shell, because ldd does not name the loader of a program that needs nothing else.
+  for library in $(ldd "$program" /bin/sh | grep -oP '/\S+(?= \()'); do install -D "$library" "$work/$1$library"; done
   commit "$1" --entrypoint "[\"/bin/$2\"]" "${@:3}"
   save "$1" "localhost/$1:test"
 }
