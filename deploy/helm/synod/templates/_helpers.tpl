@@ -162,6 +162,15 @@ prometheus: reader/prometheus
 {{ untilStep 2379 (ternary (add 2379 (mul 10 .Values.store.count)) 2379 .Values.store.enabled | int) 10 | toJson }}
 {{- end }}
 
+{{/* Variables that say where the store is. With the namespace, as the certificates of learners have that name. */}}
+{{- define "synod.storeEnv" -}}
+{{- if .Values.store.enabled -}}
+- { name: STORE_SERVICE, value: {{ include "synod.name" . }}-read }
+- { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+- { name: SYNOD_ENDPOINT, value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' }
+{{- end }}
+{{- end }}
+
 {{- define "synod.anyHost" -}}
 {{ ternary "[::]" "0.0.0.0" .Values.network.ipv6 }}
 {{- end }}

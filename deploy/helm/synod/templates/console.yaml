@@ -30,12 +30,7 @@ spec:
             - name: SYNOD_USER
               valueFrom: { secretKeyRef: { name: {{ $name }}-console, key: SYNOD_USER, optional: true } }
             - { name: NODE_OPTIONS, value: {{ include "synod.heap" 320 | quote }} }
-            {{- if .Values.store.enabled }}
-            # With the namespace, as the certificates of learners have that name.
-            - { name: STORE_SERVICE, value: {{ $name }}-read }
-            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            - { name: SYNOD_ENDPOINT, value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' }
-            {{- end }}
+            {{- include "synod.storeEnv" . | nindent 12 }}
           envFrom:
             - configMapRef: { name: {{ $name }} }
           ports:

@@ -10,6 +10,7 @@ containers:
     command: {{ last . | toJson }}
     env:
       - { name: NODE_OPTIONS, value: {{ include "synod.heap" 320 | quote }} }
+      {{- include "synod.storeEnv" $root | nindent 6 }}
     envFrom:
       - configMapRef: { name: {{ include "synod.name" $root }} }
     resources:

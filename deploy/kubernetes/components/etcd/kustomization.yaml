@@ -88,6 +88,27 @@ patches:
           name: SYNOD_ENDPOINT
           value: $(STORE_SERVICE).$(POD_NAMESPACE):2379
   - target:
+      kind: Deployment
+      name: synod-ctl
+    patch: |
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: STORE_SERVICE
+          value: synod-read
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: SYNOD_ENDPOINT
+          value: $(STORE_SERVICE).$(POD_NAMESPACE):2379
+  - target:
       kind: StatefulSet
       name: synod-learner
     patch: |
