@@ -94,7 +94,7 @@ async function play(scenario: Scenario, world: World): Promise<string[]> {
 
 /** For whoever looks at a failure once the cluster is gone. */
 async function tellState({ kube, load }: World): Promise<void> {
-  const logs = 'logs --selector=app.kubernetes.io/part-of=synod --prefix --tail=8 --ignore-errors';
+  const logs = 'logs --selector=app.kubernetes.io/part-of=synod --prefix --tail=3 --ignore-errors';
   for (const line of [logs, 'get events --field-selector=type=Warning', 'get pods --output=wide'])
     process.stderr.write(await kube.kubectl(line).catch((error: unknown) => `${messageOf(error)}\n`));
   process.stderr.write(`The last answers: ${JSON.stringify(load.answers.slice(-4))}\n`);

@@ -8,12 +8,10 @@ import type { Scenario, World } from './scenario.ts';
 
 const MEMBERS = `--selector=app.kubernetes.io/name=synod`;
 
-/** A cluster that was kept is taken as it is. */
+/** A cluster that was kept is brought up to date. */
 export async function install({ kube, installer }: World): Promise<void> {
-  if ((await kube.attempt('get statefulset synod-acceptor')).code !== 0) {
-    await prepareBackup(kube);
-    await installer.apply();
-  }
+  if ((await kube.attempt('get statefulset synod-acceptor')).code !== 0) await prepareBackup(kube);
+  await installer.apply();
   await kube.rolledOut();
 }
 
