@@ -33,7 +33,10 @@ export function helm({ platform }: Kube): Installer {
   };
   return {
     apply: ({ settings = {}, acceptors: replicas = 3 } = {}) =>
-      call('upgrade --install synod deploy/helm/synod --wait --values=-', JSON.stringify({ ...values, settings, acceptors: { replicas } })),
+      call(
+        'upgrade --install synod deploy/helm/synod --wait --values=-',
+        JSON.stringify({ ...values, settings, acceptors: { replicas } }),
+      ),
     uninstall: () => call('uninstall synod --wait'),
     test: () => call('test synod'),
   };
