@@ -509,6 +509,12 @@ export class SimAcceptor extends SimNode {
     return number === this.number;
   }
 
+  /** The hello of a learner that is in a later configuration. */
+  hearAhead(learner: SimLearner, number: number): void {
+    const configuration = this.world.chain.link(number).id;
+    this.own?.heardLearner({ ...this.#header('learner', learner.id), configuration, configurationNumber: number });
+  }
+
   tellNewest(to: SimProposer | SimLearner): void {
     const newest = this.own?.later;
     if (newest !== undefined)

@@ -487,6 +487,7 @@ export class SimLearner extends SimNode {
     this.#streams.set(position, stream);
     const hello = node.acceptors.hello(position);
     this.send(acceptor, () => {
+      if (number > acceptor.number) return acceptor.hearAhead(this, number);
       if (!acceptor.admits(this, number)) return;
       acceptor.follow(this, hello, (start, frame) => {
         // An answer on an older stream comes too late.

@@ -18,6 +18,10 @@ export const PINNED: readonly PinnedSeed[] = [
     why: 'an old leader kept its grace at an acceptor that had voted for the new one, and slots stayed unfinished',
   },
   {
+    seed: 1510,
+    why: 'the only acceptor that knew of a new configuration told the learners and lost its disk, and the others waited for them',
+  },
+  {
     seed: 1938,
     why: 'a leader at rest never heard that it was deposed by one that was gone, and slots above its own stayed unfinished',
   },

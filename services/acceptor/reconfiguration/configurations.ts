@@ -261,9 +261,14 @@ export class Configurations implements Own {
     this.#follow();
   }
 
-  /** A learner's hello. It names a later configuration without its members, so this acceptor can only pause. */
-  heardLearner({ id, configurationNumber: number = 1 }: Header): void {
-    if (number > this.number && this.history.length > 0) this.#overtaken.byLearner(id, number, this.number);
+  /**
+   * The hello of a learner that is ahead. The acceptor that told it may be lost, and no other may know. The hello names the configuration
+   * without its members, so only an acceptor that has voted for it can follow. Any other pauses.
+   */
+  heardLearner({ id, configuration, configurationNumber: number = 1 }: Header): void {
+    const { proposed } = this;
+    if (proposed?.id === configuration) this.learn([...this.history, proposed]);
+    else if (number > this.number && this.history.length > 0) this.#overtaken.byLearner(id, number, this.number);
   }
 
   #logChange(newest: Configuration): void {

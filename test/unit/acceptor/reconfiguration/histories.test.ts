@@ -510,6 +510,29 @@ describe('a disk that went back to before a change', () => {
     expect(cluster.own(1).silentBecause ?? '').not.toMatch(/learner 1/);
   });
 
+  /** The successor is chosen, but the acceptor that knew it has told only a learner, and is gone. */
+  async function toldToLearnerAlone(): Promise<{ cluster: Cluster; hello: Header }> {
+    const cluster = await Cluster.formed();
+    const chosen = await cluster.plan({ add: await cluster.newcomers(4) });
+    for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(chosen.previous, classic(1), chosen));
+    cluster.stop(1);
+    const header = { cluster: '', configuration: '', role: 'learner', id: 1, incarnation: undefined } as const;
+    return { cluster, hello: headerIn(header, chosen) };
+  }
+
+  test('an acceptor that has voted for that configuration learns that it is chosen, and the cluster goes on', async () => {
+    const { cluster, hello } = await toldToLearnerAlone();
+    for (const id of [2, 3]) cluster.own(id).heardLearner(hello);
+    await cluster.until(() => [2, 3, 4].every((id) => cluster.own(id).standing.isComplete), 5_000);
+    for (const id of [2, 3, 4]) expect(cluster.own(id).standing).toMatchObject({ number: 2, speaks: true });
+  });
+
+  test('one that has voted for another successor only pauses', async () => {
+    const { cluster, hello } = await toldToLearnerAlone();
+    cluster.own(2).heardLearner({ ...hello, configuration: '0123456789abcdef' });
+    expect(cluster.own(2).standing).toMatchObject({ number: 1, speaks: false });
+  });
+
   test('a learner that has gone no longer pauses anybody', async () => {
     const { cluster, hello } = await inThePast();
     cluster.own(3).heardLearner(hello);
