@@ -82,6 +82,23 @@ const panelsOf = (dashboard: Dashboard): Panel[] =>
   (dashboard.panels ?? []).filter((each): each is Panel => each.type !== 'row');
 
 describe('dashboards', () => {
+  test('begin with whether the cluster can decide, both latencies and the outcomes of quorums, side by side', () => {
+    const panels = panelsOf(Object.values(DASHBOARDS)[0]!);
+    const first = panels.filter(({ gridPos }) => gridPos?.y === panels[0]?.gridPos?.y);
+    expect(first.map(({ title }) => title)).toEqual([
+      'Can decide',
+      'Promise latency',
+      'Accept latency',
+      'Quorum outcomes',
+    ]);
+  });
+
+  test('show a single number as it is now, and not as it was last seen', () => {
+    const stats = pages.flatMap(([, dashboard]) => panelsOf(dashboard)).filter(({ type }) => type === 'stat');
+    const targets = stats.flatMap(({ targets = [] }) => targets as { instant?: boolean }[]);
+    expect(new Set(targets.map(({ instant }) => instant))).toEqual(new Set([true]));
+  });
+
   test('ask for metrics that there are', () => {
     expect(asked.length).toBeGreaterThan(150);
     expect(unknownMetrics(asked)).toEqual([]);

@@ -6,6 +6,8 @@ export interface Asked {
   /** Who asks: `cluster / Proposals by outcome`, `alert SynodNoQuorum`. */
   readonly by: string;
   readonly expr: string;
+  /** The labels that its legend shows. */
+  readonly labels?: readonly string[];
 }
 
 /**
@@ -19,13 +21,19 @@ export function dashboardQueries(name: string, dashboard: Dashboard, rateInterva
     ((each as Panel).targets ?? []).map((target) => ({
       by: `${name} / ${each.title ?? ''}`,
       expr: (target as unknown as { expr: string }).expr,
+      legend: (target as { legendFormat?: string }).legendFormat,
     })),
   );
   const ofMarks = (annotations.list ?? []).map((each) => ({
     by: `${name} / ${each.name}`,
     expr: (each.target as unknown as { expr: string }).expr,
+    legend: each.titleFormat,
   }));
-  return [...ofPanels, ...ofMarks].map(({ by, expr }) => ({ by, expr: filledIn(expr, rateInterval) }));
+  return [...ofPanels, ...ofMarks].map(({ by, expr, legend = '' }) => ({
+    by,
+    expr: filledIn(expr, rateInterval),
+    labels: legend.match(/(?<=\{\{)\w+/g) ?? [],
+  }));
 }
 
 function filledIn(expr: string, rateInterval: string): string {

@@ -1,4 +1,5 @@
 /** Makes all kinds of things happen to a cluster, so that what is shown of them can be looked at. */
+import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../shared/base/errors.ts';
 import { clientHeader } from '../../shared/client/client.ts';
@@ -6,7 +7,7 @@ import { ClientError, connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Harness } from '../support/cluster.ts';
-import { eventually, synodctl } from '../support/cluster.ts';
+import { eventually, main, synodctl } from '../support/cluster.ts';
 
 const LOG = 'orders';
 const FAST_LOG = 'events';
@@ -14,6 +15,7 @@ const FAST_LOG = 'events';
 const STREAMED = 2_000;
 
 export class Workload {
+  readonly #seen: (expr: string) => Promise<void>;
   readonly #harness: Harness;
   readonly #clients: SynodClient[];
   readonly #running = new AbortController();
@@ -21,7 +23,9 @@ export class Workload {
   #failure: Error | undefined;
   #chosen = 0;
 
-  constructor(harness: Harness) {
+  /** `seen` waits until Prometheus finds something for a query. */
+  constructor(harness: Harness, seen: (expr: string) => Promise<void>) {
+    this.#seen = seen;
     this.#harness = harness;
     const { cluster } = harness;
     this.#clients = [1, 2].map(() =>
@@ -30,6 +34,7 @@ export class Workload {
         timeoutMs: 30_000,
         proposers: cluster.addresses('proposer'),
         learners: cluster.addresses('learner'),
+        stores: [harness.member('learner', 1).etcd ?? ''],
       }),
     );
     harness.onStop(() => {
@@ -40,15 +45,17 @@ export class Workload {
 
   /** Everything, one after the other, while clients propose and read. */
   async run(): Promise<void> {
-    const { cluster } = this.#harness;
+    // What happens before the first scrape is not in any rate.
+    await this.#scraped();
     for (const client of this.#clients) this.#lane(() => this.#proposeAndRead(client));
     this.#lane(() => this.#subscribe());
     await this.#grows(20);
     await this.#stream();
+    await this.#store();
     await this.#decrees();
     await this.#refused();
     await this.#fast();
-    const traced = synodctl(cluster.portBase, ['trace', '--for', '3s', '--json']);
+    await this.#trace();
     await this.#ctl('status');
     await this.#moveLeader();
     await this.#lateMessages();
@@ -57,14 +64,16 @@ export class Workload {
     await this.#killLearner();
     await this.#standStill();
     await this.#grows(20);
-    await traced;
-    if (this.#failure !== undefined) throw this.#failure;
-  }
-
-  async stop(): Promise<void> {
     this.#running.abort();
     await Promise.all(this.#lanes);
-    for (const client of this.#clients) client.close();
+    if (this.#failure !== undefined) throw this.#failure;
+    await this.#scraped();
+  }
+
+  /** Waits for a new scrape of every member. One that is killed takes its counts along. */
+  #scraped(): Promise<void> {
+    const { length } = this.#harness.cluster.members;
+    return this.#seen(`count(timestamp(up) > ${Date.now() / 1_000} and up == 1) == ${length}`);
   }
 
   #lane(work: () => Promise<void>): void {
@@ -103,6 +112,16 @@ export class Workload {
     const stream = this.#clients[0]!.proposeStream(LOG);
     for (let i = 0; i < STREAMED; i++) await stream.write([Buffer.from(`streamed ${i}`)]);
     await stream.finish();
+  }
+
+  /** A put, and a watch that stays open. */
+  async #store(): Promise<void> {
+    const client = this.#clients[0]!;
+    const { revision } = await client.store.put('lamp', 'on');
+    this.#lane(async () => {
+      for await (const { key } of client.watch('lamp', { from: revision, signal: this.#running.signal }))
+        if (key !== 'lamp') throw new Error(`the watch of lamp got ${key}`);
+    });
   }
 
   /** A proposal under the number of a session that nobody opened. */
@@ -171,6 +190,16 @@ export class Workload {
     for (const client of clients) client.close();
   }
 
+  async #trace(): Promise<void> {
+    const args = [main('cli'), 'trace', '--log', FAST_LOG, '--port-base', String(this.#harness.cluster.portBase)];
+    const child = spawn(process.execPath, args, { stdio: 'ignore' });
+    try {
+      await this.#seen('count(max by (role) ({__name__=~"synod_.+_trace_followers"}) > 0) == 3');
+    } finally {
+      child.kill();
+    }
+  }
+
   async #moveLeader(): Promise<void> {
     const leader = await this.#harness.leads(LOG);
     // Where the other one does not lead in time, the outcome is unknown (3), and it may lead yet.
@@ -188,6 +217,7 @@ export class Workload {
   async #cutLeader(): Promise<void> {
     const { cluster } = this.#harness;
     await this.#ctl('fault', 'partition', 'proposers,learner-1', 'from', 'acceptors');
+    this.#lane(async () => void (await this.#clients[0]!.propose('waiting', Buffer.from('x'))));
     const impatient = connect({
       cluster: cluster.id,
       proposers: cluster.addresses('proposer'),
@@ -201,11 +231,13 @@ export class Workload {
     const ended = await Promise.allSettled(late);
     impatient.close();
     if (ended.some(({ status }) => status === 'fulfilled')) throw new Error('something was answered behind a cut');
+    await this.#seen('max(synod_proposer_ready) == 0');
     await this.#ctl('fault', 'heal');
     await this.#grows(20);
   }
 
   async #killLeader(): Promise<void> {
+    await this.#scraped();
     const leader = await this.#harness.leads(LOG);
     await this.#harness.end('proposer', leader);
     await this.#grows(20);

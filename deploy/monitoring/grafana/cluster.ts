@@ -1,4 +1,4 @@
-/** The dashboard to open first: is it healthy, what became of proposals, how long phases take, who leads. */
+/** The dashboard to open first: can it decide and how fast, is it healthy, what became of proposals, who leads. */
 import { CLUSTER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import {
@@ -19,6 +19,56 @@ import {
 } from './panels.ts';
 
 const READY = `{__name__=~"synod_(acceptor|proposer|learner)_ready",${CLUSTER},role=~"$role"}`;
+
+const FIRST: Row = {
+  title: 'Can it decide, and how fast?',
+  panels: [
+    stat({
+      title: 'Can decide',
+      help: 'Whether some proposer is ready: a quorum of acceptors answers it, and it reaches a learner. If not, synodctl status says why.',
+      // Without any proposer, the answer is no, and not missing.
+      queries: [
+        [
+          `max by (cluster) (synod_proposer_ready{${CLUSTER}}) or 0 * max by (cluster) (up{${CLUSTER},job="synod"})`,
+          '{{cluster}}',
+        ],
+      ],
+      steps: BAD_BELOW_ONE,
+      words: YES_OR_NO,
+      width: 3,
+      height: 9,
+    }),
+    lines({
+      title: 'Promise latency',
+      help: 'From a Prepare to the promise of one acceptor, over all acceptors. With a steady leader, these are the probes.',
+      queries: quantiles('synod_proposer_promise_seconds', CLUSTER),
+      unit: 's',
+      width: 7,
+      height: 9,
+    }),
+    lines({
+      title: 'Accept latency',
+      help: 'From an Accept to the vote of one acceptor, including its sync, over all acceptors. Every write waits for a quorum of these.',
+      queries: quantiles('synod_proposer_accept_seconds', CLUSTER),
+      unit: 's',
+      width: 7,
+      height: 9,
+    }),
+    lines({
+      title: 'Quorum outcomes',
+      help: 'How phases ended: reached, rejected by a higher ballot, timeout, or for FAST collision and recovered. If hardly any prepare is reached, no leader can be elected.',
+      queries: [
+        [
+          // Outcomes that never happened would only fill the legend.
+          `${rate('synod_proposer_quorums_total', 'phase, result', CLUSTER)} and sum by (phase, result) (synod_proposer_quorums_total{${CLUSTER}}) > 0`,
+          '{{phase}} {{result}}',
+        ],
+      ],
+      width: 7,
+      height: 9,
+    }),
+  ],
+};
 
 const HEALTH: Row = {
   title: 'Is it healthy?',
@@ -118,18 +168,6 @@ const PROPOSALS: Row = {
       unit: 'percentunit',
       steps: badFrom(0.01),
     }),
-    lines({
-      title: 'Quorum outcomes: prepare',
-      help: 'How prepare phases ended. With a steady leader, only probes have them. If there are rejected and timeout but hardly any reached, no leader can be elected.',
-      queries: [[rate('synod_proposer_quorums_total', 'result', `${CLUSTER},phase="prepare"`), '{{result}}']],
-      width: 12,
-    }),
-    lines({
-      title: 'Quorum outcomes: accept',
-      help: 'How accept phases ended: reached, rejected by a higher ballot, timeout, or for FAST collision and recovered.',
-      queries: [[rate('synod_proposer_quorums_total', 'result', `${CLUSTER},phase="accept"`), '{{result}}']],
-      width: 12,
-    }),
   ],
 };
 
@@ -147,18 +185,6 @@ const LATENCY: Row = {
       queries: buckets('synod_proposer_accept_seconds', CLUSTER),
     }),
     lines({
-      title: 'Promises: quantiles',
-      help: 'The same as numbers, over all acceptors.',
-      queries: quantiles('synod_proposer_promise_seconds', CLUSTER),
-      unit: 's',
-    }),
-    lines({
-      title: 'Accepts: quantiles',
-      help: 'The same as numbers, over all acceptors.',
-      queries: quantiles('synod_proposer_accept_seconds', CLUSTER),
-      unit: 's',
-    }),
-    lines({
       title: 'Time to a quorum',
       help: 'The time until a phase had its quorum. Clients wait for the accept phase, and for queues before it.',
       queries: quantiles('synod_proposer_quorum_seconds', CLUSTER, 'phase'),
@@ -169,14 +195,12 @@ const LATENCY: Row = {
       help: 'The 95th percentile over five minutes. An acceptor far above the others has a slow disk or network; the quorum does not wait for it.',
       queries: [[`cluster_acceptor:synod_proposer_accept_seconds:p95_5m{${CLUSTER}}`, 'acceptor {{acceptor}}']],
       unit: 's',
-      width: 12,
     }),
     lines({
       title: 'Syncs by acceptor',
       help: 'The 99th percentile over five minutes of the time to make a record of the journal durable. An alert fires above 100 ms.',
       queries: [[`cluster_id:synod_acceptor_fsync_seconds:p99_5m{${CLUSTER}}`, 'acceptor {{id}}']],
       unit: 's',
-      width: 12,
       steps: badFrom(0.1),
     }),
   ],
@@ -280,7 +304,7 @@ export const cluster = dashboard({
   uid: 'cluster',
   title: 'Synod / Cluster',
   description:
-    'Start here: is the cluster healthy, what happens to proposals, how long do the phases take, which proposers lead?',
+    'Start here: can the cluster decide, how long do the phases take, is it healthy, what happens to proposals, which proposers lead?',
   roles: true,
-  rows: [HEALTH, PROPOSALS, LATENCY, LEADERS, CHANGES],
+  rows: [FIRST, HEALTH, PROPOSALS, LATENCY, LEADERS, CHANGES],
 });

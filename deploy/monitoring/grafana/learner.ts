@@ -142,7 +142,7 @@ const STORE: Row = {
     }),
     lines({
       title: 'Size',
-      help: 'Size of the store on disk. It keeps every chosen value.',
+      help: 'Size of the store on disk. It keeps every chosen value, unless synodctl log keep limits that.',
       queries: [[`synod_learner_store_bytes{${MEMBER}}`, '{{id}}']],
       unit: 'bytes',
     }),

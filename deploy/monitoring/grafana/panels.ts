@@ -165,10 +165,10 @@ export function lines(of: Lines): Builder<Panel> {
   return panel;
 }
 
-/** One number for each line, the newest. */
+/** One number for each line, as it is now. Over a range, a member that is gone would keep its last one. */
 export function stat(of: Stat): Builder<Panel> {
   return begin(new stats.PanelBuilder(), { width: 4, height: 4, ...of })
-    .targets(targets(of.queries))
+    .targets(targets(of.queries).map((each) => each.instant()))
     .unit(of.unit ?? 'none')
     .thresholds(thresholds(of.steps))
     .mappings(of.words === undefined ? [] : words(of.words))

@@ -1,5 +1,5 @@
 /** A row that every role has: what its process takes, and whether it stands still. */
-import { MEMBER } from './dashboard.ts';
+import { MEMBER, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { BAD_ABOVE_ZERO, BAD_BELOW_ONE, BLUE, PLAIN, YES_OR_NO, badFrom, lines, stat } from './panels.ts';
 
@@ -76,8 +76,8 @@ export function processRow(role: Role): Row {
       }),
       lines({
         title: 'Refused callers',
-        help: 'Connections and calls per second that were refused. The label limit names the setting that limits them, or is tls if certificates are wrong; the log names the callers.',
-        queries: [[`sum by (id) (rate(synod_${role}_grpc_refused_total{${MEMBER}}[$__rate_interval]))`, '{{id}}']],
+        help: 'Connections and calls per second that were refused. The legend names the limit that was reached, or tls if certificates are wrong; the log names the callers.',
+        queries: [[rate(`synod_${role}_grpc_refused_total`, 'limit'), '{{limit}}']],
       }),
       stat({
         title: 'Certificate expires',
