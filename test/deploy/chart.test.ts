@@ -77,6 +77,13 @@ rendering('the chart', () => {
       expect(JSON.parse(data[file]!)).toEqual(JSON.parse(textOf(ROOT, `deploy/monitoring/grafana/dashboards/${file}`)));
   });
 
+  test('asks cert-manager for the addresses in tls.hosts as addresses, which no client looks for among DNS names', () => {
+    const objects = chart({ values: ['tls.source=cert-manager', 'tls.hosts={10.0.0.5,1.example,fd00::5}'] });
+    const { spec } = named(objects, 'Certificate/synod-learner-tls') as { spec: Record<string, string[]> };
+    expect(spec.ipAddresses).toEqual(['10.0.0.5', 'fd00::5']);
+    expect(spec.dnsNames!.slice(-2)).toEqual(['localhost', '1.example']);
+  });
+
   test('shares no object with another release in its namespace', () => {
     const values = ['networkPolicies.enabled=true,monitoring.enabled=true,tls.source=cert-manager'];
     const own = chart({ values }).map(nameOf);
@@ -99,6 +106,7 @@ rendering('the chart', () => {
     ['scaler.enabled=false,acceptors.replicas=5', /without the scaler/],
     ['settings.SYNOD_ACCEPTORS=1', /use acceptors.replicas/],
     ['tls.issuerRef.name=vault', /needs tls.source=cert-manager/],
+    ['tls.source=cert-manager,tls.issuerRef.kind=ClusterIssuer', /tls.issuerRef needs a name/],
     ['backup.enabled=true', /a backup needs a place/],
     ['backup.to=s3://bucket', /would not run/],
   ])('refuses %s', (value, why) => {

@@ -66,7 +66,7 @@ tls:
   # For cert-manager: an issuer of yours, such as { kind: Issuer, name: vault }. Whoever can use it can act as a member.
   # Default: an authority for this cluster alone.
   issuerRef: {}
-  # Further DNS names for the certificates of all members.
+  # Further DNS names and IP addresses for the certificates of all members.
   hosts: []
 
 # etcd's API, at port 2379.

@@ -2,6 +2,11 @@
 {{- $name := include "synod.name" . }}
 {{- $namespace := .Release.Namespace }}
 {{- $domain := printf "%s.svc.%s" $namespace .Values.network.domain }}
+{{- $names := list "synod-metrics" "localhost" }}
+{{- $addresses := list }}
+{{- range .Values.tls.hosts }}
+{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
+{{- end }}
 {{- if not .Values.tls.issuerRef }}
 # An authority of this cluster alone: whoever has a certificate of it is a member, an operator or a client, as the certificate says. So
 # only those who run the cluster may create Certificates, CertificateRequests or pods in its namespace, or read its Secrets.
@@ -49,9 +54,12 @@ spec:
     - {{ $name }}-{{ . }}.{{ $namespace }}
     - {{ $name }}-{{ . }}
     {{- end }}
-    {{- range concat (list "synod-metrics" "localhost") $.Values.tls.hosts }}
+    {{- range $names }}
     - {{ quote . }}
     {{- end }}
+  {{- with $addresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
   {{- end }}
   {{- /* The scaler answers the pods of acceptors. */}}
   usages: [digital signature, {{ if or $isMember (eq $holder "scaler") }}server auth, {{ end }}client auth]

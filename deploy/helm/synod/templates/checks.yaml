@@ -19,6 +19,8 @@
 {{- end }}
 {{- if and .Values.tls.issuerRef (ne .Values.tls.source "cert-manager") }}
 {{- fail "tls.issuerRef needs tls.source=cert-manager" }}
+{{- else if and .Values.tls.issuerRef (not .Values.tls.issuerRef.name) }}
+{{- fail "tls.issuerRef needs a name" }}
 {{- end }}
 {{- with .Values.backup }}
 {{- if and .to .claim }}
