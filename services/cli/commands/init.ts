@@ -50,6 +50,7 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   say(`The id of the cluster is ${cluster}.`);
   const hasTls = site.holders.length > 0;
   if (hasTls && options.certificates === 'made') await provideCertificates(site, record, say);
+  if (!hasTls) say('All members are on loopback, so they get a secret, and no certificates.');
   const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
   const idForm = operator && idFormOf(operator, cluster);
   const secret = await site.publish({

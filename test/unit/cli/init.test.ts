@@ -85,8 +85,8 @@ test('draws an id, and gives each member a folder with its settings and its key 
   expect(['', 'authority/ca.key'].map((path) => statSync(join(dir, path)).mode & 0o777)).toEqual([0o700, 0o600]);
 });
 
-test('on loopback makes a secret and no certificate, and keeps it', async () => {
-  await init(...listsAt('127.0.0.*'));
+test('on loopback makes a secret and no certificate, says so, and keeps it', async () => {
+  expect((await init(...listsAt('127.0.0.*'))).said).toContain('a secret, and no certificates');
   expect(Object.keys(all()).filter((path) => !/\.(env|json|sh)$/.test(path))).toEqual(['.gitignore']);
   expect(read('acceptor-1/member.env')).toMatch(/^SYNOD_SECRET=[0-9a-f]{64}$/m);
   expect(await changedBy(init)).toEqual([]);
