@@ -22,7 +22,7 @@ import type { Learners } from './send-report.ts';
 const SUMMARY = 'follows a cluster, and keeps a backup from which it can be restored as of any second.';
 
 runMain(async () => {
-  const { config, shown, warnings } = configure(backupSettings, 'synod-backup', SUMMARY);
+  const { config, shown, warnings } = configure(backupSettings, 'synod backup', SUMMARY);
   const log = createLogger({ role: 'backup', id: 1, level: config['log.level'] });
   const lifecycle = new Lifecycle({ log, graceMs: config['stop.grace'] });
   lifecycle.install();

@@ -15,7 +15,7 @@ const SUMMARY = 'serves a web page that shows what a cluster decides, and why.';
 const PAGE = fileURLToPath(new URL('static', import.meta.url));
 
 runMain(async () => {
-  const configured = configure(consoleSettings, 'synod-console', SUMMARY);
+  const configured = configure(consoleSettings, 'synod console', SUMMARY);
   const { config, shown, warnings } = configured;
   const log = createLogger({ role: 'console', id: 1, level: config['log.level'] });
   const lifecycle = new Lifecycle({ log, graceMs: config['stop.grace'] });

@@ -9,6 +9,6 @@ const SUMMARY =
   'Runs an acceptor, a proposer and a learner, or some of them, in one process. Each has the settings, certificate, ports and data that it has as a process of its own.';
 
 runRoles(() => {
-  const { config } = configure(nodeSettings, 'synod-node', SUMMARY);
+  const { config } = configure(nodeSettings, 'synod node', SUMMARY);
   return withShares(membersOf(config, process.env), config.memory ?? defaultMemoryBytes());
 });

@@ -19,7 +19,7 @@ const SUMMARY = "on Kubernetes, makes the pods of the acceptors' StatefulSet the
 const ROUND_MS = 2_000;
 
 runMain(async () => {
-  const { config, shown } = configure(scalerSettings, 'synod-scaler', SUMMARY);
+  const { config, shown } = configure(scalerSettings, 'synod scaler', SUMMARY);
   const log = createLogger({ role: 'scaler', id: 1, level: config['log.level'] });
   new Lifecycle({ log, graceMs: 0 }).install();
   log.info({ settings: shown }, 'starting');

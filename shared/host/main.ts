@@ -31,7 +31,7 @@ export interface ConfiguredRole extends Configured<z.output<RoleSettings>> {
 
 /** Runs one role, with the arguments and the environment of this process. */
 export function runRole(program: RoleProgram): void {
-  runRoles(() => [{ program, ...configure(program.settings, `synod-${program.role}`, program.summary) }]);
+  runRoles(() => [{ program, ...configure(program.settings, `synod ${program.role}`, program.summary) }]);
 }
 
 /**

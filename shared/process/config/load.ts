@@ -14,7 +14,7 @@ import { decodeFile } from '../../base/text.ts';
 import type { Meta } from './values.ts';
 
 export interface LoadOptions {
-  /** The program's name in help and errors: `synod-acceptor`. */
+  /** The program's name in help and errors: `synod acceptor`. */
   readonly name: string;
   /** One sentence for `--help`. */
   readonly summary: string;

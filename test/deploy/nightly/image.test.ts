@@ -45,7 +45,7 @@ describe('the launcher', () => {
   test.each(['acceptor', 'proposer', 'learner'])('synod %s is the role, with all its settings', (role) => {
     const { code, out } = synod(role, '--help');
     expect(code).toBe(0);
-    expect(out).toContain(`synod-${role}: `);
+    expect(out).toContain(`synod ${role}: `);
     expect(out).toContain('SYNOD_CLUSTER');
   });
 
