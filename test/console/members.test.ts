@@ -232,7 +232,7 @@ test('an acceptor that has lost its disk is shown, and replaced with the progres
   const after = await change(page, 'Replace', words, before);
   expect([after.change, after.members[2]!.disk === old]).toEqual(['replace 3', false]);
   await page.getByText(`Configuration ${after.number}`, { exact: true }).waitFor();
-  const notice = page.getByRole('region', { name: `The change to configuration ${after.number}` });
+  const notice = page.getByRole('region', { name: `Change to configuration ${after.number}` });
   await notice.getByText('The change is done: 3 of 3 acceptors are complete').waitFor();
   const { y, height } = (await notice.boundingBox())!;
   expect([y >= 0, y + height <= viewport.height]).toEqual([true, true]);

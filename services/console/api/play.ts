@@ -93,7 +93,7 @@ export interface ChartRow {
   readonly to: readonly string[];
   /** Lanes that are cut off. */
   readonly shaded: readonly string[];
-  readonly text: string;
+  readonly text: Text;
   readonly part: 'phase 1' | 'phase 2' | 'learning' | 'refusal' | 'other';
 }
 

@@ -4,6 +4,8 @@
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
+import type { Text } from '../language.ts';
+import { describeInChinese } from '../trace/chinese.ts';
 import type { Scene, Step } from '../trace/rows.ts';
 import { describe, partOf } from '../trace/words.ts';
 
@@ -70,7 +72,15 @@ export class Picture {
     if (skipsSession && part !== 'phase 1' && event.first === 0 && event.count === 1) return;
     const [from, to] = event.kind === 'received' ? [[memberShort(event.peer)], [member]] : [[member], []];
     if (![...from, ...to].every((lane) => this.#lanes.includes(lane))) return;
-    take.steps.push({ ...NO_STEP, wallMs: event.wallMs, from, to, text: describe(event), part });
+    take.steps.push({
+      ...NO_STEP,
+      wallMs: event.wallMs,
+      from,
+      to,
+      text: describe(event),
+      zh: describeInChinese(event),
+      part,
+    });
   }
 
   /** From now on, messages from the first members to the second are lost, until one of these faults is healed. */
@@ -84,8 +94,8 @@ export class Picture {
   }
 
   /** What the demonstration itself did to a member. */
-  mark(member: string, text: string, wallMs: number): void {
-    this.#take?.steps.push({ ...NO_STEP, wallMs, from: [member], text });
+  mark(member: string, { en, zh }: Text, wallMs: number): void {
+    this.#take?.steps.push({ ...NO_STEP, wallMs, from: [member], text: en, zh });
   }
 
   /** What a reader must know, for below the picture. */

@@ -327,7 +327,7 @@ export class Stage {
         ? { en: 'is cut off from everybody', zh: '与所有人的联系都被切断' }
         : { en: 'is dead (SIGKILL)', zh: '已被杀死（SIGKILL）' };
     if (kill !== undefined) this.picture.cut([proposer], this.acceptors, [], Date.now());
-    this.picture.mark(proposer, how.en, Date.now());
+    this.picture.mark(proposer, how, Date.now());
     return how;
   }
 

@@ -4,6 +4,7 @@
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceMember } from '../../client/trace.ts';
+import { describeInChinese } from './chinese.ts';
 import { describe, partOf, shortBallot } from './words.ts';
 import type { Part } from './words.ts';
 
@@ -14,6 +15,8 @@ export interface Row {
   /** The receivers of a message, by their lanes; empty for what happened inside of a member. */
   readonly to: string[];
   readonly text: string;
+  /** The same in Chinese. */
+  readonly zh: string;
   readonly part: Part;
   readonly log: string;
   /** An acceptor's promise of the log that changed hands here: the proposer that has it now. */
@@ -75,9 +78,8 @@ export class Rows {
     const lane = memberShort(event.member);
     const from = memberShort(event.peer);
     // Votes carry their values to one learner alone; the acceptor knows them.
-    const text = describe(
-      event.value === undefined && send?.value !== undefined ? { ...event, value: send.value } : event,
-    );
+    const whole = event.value === undefined && send?.value !== undefined ? { ...event, value: send.value } : event;
+    const text = describe(whole);
     const key = `${from} ${text} ${event.log}`;
     for (let at = this.#open.length - 1; at >= Math.max(0, this.#open.length - LOOK_BACK); at--) {
       const each = this.#open[at];
@@ -89,7 +91,7 @@ export class Rows {
       // Something else happened to this receiver: what it received now comes after it.
       if (each.row.from === lane || each.row.to.includes(lane)) break;
     }
-    this.#add(event, from, [lane], text, send, key);
+    this.#add(whole, from, [lane], text, send, key);
   }
 
   #local(event: Traced): string {
@@ -103,7 +105,8 @@ export class Rows {
     if (event.kind === 'promised' && this.#promised.size < PROMISES_MAX)
       this.#promised.set(promiseKey(event.member, event.log), shortBallot(event.ballot));
     const { wallMs, log } = event;
-    this.#open.push({ row: { wallMs, from, to, text, part: partOf(event), log, promisedTo }, send, key });
+    const row = { wallMs, from, to, text, zh: describeInChinese(event), part: partOf(event), log, promisedTo };
+    this.#open.push({ row, send, key });
   }
 }
 

@@ -252,7 +252,7 @@ const REASONS = new Map([
   ['not-open', text('it is not open for fast voting there', '它未开放快速投票')],
 ]);
 
-function reasonOf({ word, higher }: Traced): Text {
+export function reasonOf({ word, higher }: Traced): Text {
   if (word !== 'ballot' || higher === undefined) return REASONS.get(word) ?? text(word);
   return text(`it has promised ${formatBallot(higher)}`, `它已承诺 ${formatBallot(higher)}`);
 }
@@ -273,7 +273,7 @@ function whoseText({ ballot, peer, value }: Traced): string {
   return `${value === undefined ? 'the value' : valueText(value)} of ${memberShort(peer)} in `;
 }
 
-function valueText(value: Uint8Array): string {
+export function valueText(value: Uint8Array): string {
   const text = showValue(value, false);
   return JSON.stringify(text.length > VALUE_CHARS ? `${text.slice(0, VALUE_CHARS - 1)}…` : text);
 }

@@ -143,7 +143,8 @@ test('one acceptor down is named and linked; with two down the cluster cannot de
   const proposed = Promise.allSettled([synod.propose('orders', 'waits')]);
   await page.locator('.ov-waits li', { hasText: 'orders' }).first().waitFor();
   expect(await barriersOf(page)).toEqual([]);
-  expect(await englishIn(page)).toEqual([]);
+  // Sentences name the log.
+  expect((await englishIn(page)).filter((words) => words.trim() !== 'orders')).toEqual([]);
   const small = await openTab(browser, page.url(), { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
   await small.page.getByText('acceptor 3 does not answer').waitFor();
   expect(await barriersOf(small.page)).toEqual([]);
@@ -158,7 +159,7 @@ test('a one-way cut is shown in its direction, and a learner that hears nobody l
     cell('acceptor-1', 'learner-2', 'unheard'),
     page.locator('[data-member="learner-2"]', { hasText: /\d+ slots? behind/ }),
     // By then an acceptor that only answers would have fallen silent, too.
-    trouble('acceptor 3 does not hear proposer 1').filter({ hasText: /for ([6-9]|\d\d) sA one-way partition/ }),
+    trouble('acceptor 3 does not hear proposer 1').filter({ hasText: /for ([6-9]|\d\d) s A one-way partition/ }),
   ];
   const mirrors = [cell('acceptor-3', 'proposer-1', 'heard'), cell('learner-2', 'acceptor-1', 'heard')];
   // A stream that breaks in a stall cannot be opened through the cut, which then goes both ways.

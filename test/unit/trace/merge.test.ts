@@ -137,6 +137,7 @@ describe('a chart', () => {
       text: 'word '.repeat(20),
       part: 'other',
       log: 'a',
+      zh: '',
       promisedTo: undefined,
     } as const;
     const lines = chart.lines({ ...row, to: ['p1'] });

@@ -83,7 +83,11 @@ export function ChangeNotice({ number, cluster: { history, progress }, onClose }
     </button>
   );
   return (
-    <Card class="floating" title={t(`The change to configuration ${number}`, `变更到配置 ${number}`)} tools={close}>
+    <Card
+      class="floating members-notice"
+      title={t(`Change to configuration ${number}`, `变更到配置 ${number}`)}
+      tools={close}
+    >
       <div class="stack" role="status">
         {isReported ? (
           <Progress progress={progress} />

@@ -108,7 +108,7 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
           NONE
         ) : (
           <span title={queue.name}>
-            {`${count(queue.length)}/${count(queue.limit)} `}
+            {`${Math.floor((100 * queue.length) / Math.max(1, queue.limit))}% `}
             <code>{queue.name}</code>
           </span>
         ),

@@ -1,7 +1,7 @@
 /** The messages of a scene: a lane for each member, time runs down, and the words stand beside the lanes. */
 import type { VNode } from 'preact';
 import type { ChartRow, TourScene } from '../../api/play.ts';
-import { t } from '../language.ts';
+import { said, t } from '../language.ts';
 
 /** Pixels. */
 const LANE = 30;
@@ -19,13 +19,13 @@ export function Chart({ lanes, scene }: { readonly lanes: readonly string[]; rea
           </span>
         ))}
       </div>
-      <ol lang="en">
+      <ol>
         {scene.rows.map((row, at) => (
           <li key={at} data-part={row.part}>
             <Drawn lanes={lanes} row={row} />
             <code>
-              <span class="unseen">{`${row.from.join(', ')}${row.to.length > 0 ? ` to ${row.to.join(', ')}` : ''}: `}</span>
-              {row.text}
+              <span class="unseen">{`${row.from.join(', ')}${row.to.length > 0 ? ` ${t('to', '发给')} ${row.to.join(', ')}` : ''}: `}</span>
+              {said(row.text)}
             </code>
           </li>
         ))}

@@ -254,7 +254,9 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
         {params['older'] !== undefined && (
           <a href={linkTo('store', { ...params, older: undefined })}>{t('Newest', '最新')}</a>
         )}
-        {isFirst && <span>{t(`The key was created at revision ${oldest}.`, `这个键创建于修订号 ${oldest}。`)}</span>}
+        {isFirst && history.rows.every(({ version }) => version > 0) && (
+          <span>{t(`The key was created at revision ${oldest}.`, `这个键创建于修订号 ${oldest}。`)}</span>
+        )}
         {ends[history.before]}
       </p>
     </div>

@@ -6,6 +6,7 @@ import type { Stage } from '../../../../shared/ops/demo/stage.ts';
 import type { Teller } from '../../../../shared/ops/demo/teller.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { nameOf, text } from '../../../../shared/ops/language.ts';
+import type { Step } from '../../../../shared/ops/trace/rows.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';
@@ -109,7 +110,7 @@ export class RunningTour {
         this.#set({ scenes: [...this.#tour.scenes, scene] });
         this.#endScene = () => {
           this.#endScene = undefined;
-          if (isPictured) this.#change(() => chartOf(stage.picture.scenes().at(-1)?.steps ?? [], 0));
+          if (isPictured) this.#change(() => chartOf(stage.picture.scenes().at(-1)?.steps.map(rowOf) ?? [], 0));
         };
       },
       say: (said) => this.#change(({ lines }) => ({ lines: [...lines, { text: said }] })),
@@ -117,7 +118,7 @@ export class RunningTour {
       row: (row) => {
         if (this.#endScene === undefined) return;
         this.#change(({ rows, rowsOmitted }) =>
-          chartOf([...rows, { ...row, from: [row.from], shaded: [] }], rowsOmitted),
+          chartOf([...rows, rowOf({ ...row, from: [row.from], shaded: [] })], rowsOmitted),
         );
       },
       // Only a try whose statements all hold comes this far.
@@ -177,7 +178,11 @@ export function withHealing({ health, text: { en, zh } }: Told, unhealed: readon
   };
 }
 
+function rowOf({ from, to, shaded, text: en, zh, part }: Step): ChartRow {
+  return { from, to, shaded, text: text(en, zh), part };
+}
+
 function chartOf(all: readonly ChartRow[], omitted: number): Pick<TourScene, 'rows' | 'rowsOmitted'> {
-  const rows = all.slice(0, ROWS_MAX).map(({ from, to, shaded, text, part }) => ({ from, to, shaded, text, part }));
+  const rows = all.slice(0, ROWS_MAX);
   return { rows, rowsOmitted: omitted + all.length - rows.length };
 }
