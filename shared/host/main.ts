@@ -43,8 +43,10 @@ export function runRoles(read: () => readonly ConfiguredRole[]): void {
   runMain(async () => {
     const roles = read().map((each) => ({ ...each, log: logOf(each.program.role, each.config) }));
     const [first] = roles as [(typeof roles)[number]];
+    const isShared = roles.length > 1;
     const lifecycle = new Lifecycle({
-      log: roles.length === 1 ? first.log : logOf('node', first.config),
+      isShared,
+      log: isShared ? logOf('node', first.config) : first.log,
       graceMs: roles.reduce((sum, { config }) => sum + config['stop.grace'], 0),
     });
     lifecycle.install();

@@ -3,8 +3,8 @@
  *
  * SIGTERM and SIGINT run the stop steps one after the other, all within one grace; a second signal does not wait. An
  * error that nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be
- * trusted, and the protocol is made to live with processes that die. The exception is a process that runs a user's
- * module: see `MODULES`.
+ * trusted, and the protocol is made to live with processes that die. The exception is a learner that runs a user's
+ * module in a process of its own: see `MODULES`.
  */
 import { isatty } from 'node:tty';
 import { InvariantError } from '../base/assert.ts';
@@ -29,6 +29,8 @@ export interface LifecycleOptions {
   readonly log: Log;
   /** Milliseconds for all stop steps together. */
   readonly graceMs: number;
+  /** The process has several roles. An uncaught error may be that of an acceptor or a proposer, so no module excuses it. */
+  readonly isShared?: boolean;
   /** Default `process.exit`; tests give their own. */
   readonly exit?: (code: number) => void;
   /** Told why a process ends that nobody asked to end. Default: `leaveReason`. */
@@ -63,6 +65,7 @@ export const MODULES = new Set<string>();
 export class Lifecycle {
   readonly #log: Log;
   readonly #graceMs: number;
+  readonly #isShared: boolean;
   readonly #exit: (code: number) => void;
   readonly #leave: (reason: string) => void;
   readonly #signals: Pick<NodeJS.EventEmitter, 'on'>;
@@ -75,6 +78,7 @@ export class Lifecycle {
     this.#log = options.log;
     this.#descriptors = new Shortage('file descriptors', options.log, realClock);
     this.#graceMs = options.graceMs;
+    this.#isShared = options.isShared ?? false;
     this.#exit = options.exit ?? exitProcess;
     this.#leave = options.leave ?? leaveReason;
     this.#signals = options.signals ?? process;
@@ -152,7 +156,7 @@ export class Lifecycle {
   /** Whether the process goes on after an error that nobody caught. If so, logs it. */
   #survives(error: unknown, message: string): boolean {
     const [module] = MODULES;
-    if (module === undefined || error instanceof InvariantError) return false;
+    if (module === undefined || this.#isShared || error instanceof InvariantError) return false;
     const stack = error instanceof Error ? error.stack : undefined;
     this.#log.error({ module, error: messageOf(error), stack }, message);
     return true;

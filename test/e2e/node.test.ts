@@ -71,3 +71,12 @@ test('a node has the pages of each role, keeps a second one out, outlives SIGHUP
     child.kill('SIGKILL');
   }
 });
+
+test("an uncaught error ends a node although it has a module, for the error may be the acceptor's", async () => {
+  const module = join(folder.path, 'machines.mjs');
+  // The timer ends a process that outlives the rejection.
+  const lines = ['export const machines = {};', "void Promise.reject(new Error('forgotten'));"];
+  writeFileSync(module, [...lines, 'setTimeout(() => process.exit(0));'].join('\n'));
+  const { code, out } = await runToEnd(node('acceptor', 'learner'), { env: { SYNOD_MACHINES: module } });
+  expect({ code, out }).toEqual({ code: 1, out: expect.stringMatching(/forgotten.*ending now: a rejection/) });
+});
