@@ -181,29 +181,40 @@ on_node_24() {
   jest_step "$1 on Node $NODE_24" "$2" "$temp/node24" deploy/local/test.mjs "${@:3}"
 }
 
-# The servers of Kubernetes, kubectl and etcd, from conda-forge. $temp/kubernetes/bin has the programs.
-fetch_control_plane() {
+# conda_install NAME PACKAGE…  From conda-forge. $temp/NAME/bin has the programs.
+conda_install() {
   command -v micromamba >/dev/null || {
-    echo 'micromamba is not on the PATH. Install it: it fetches the programs of Kubernetes.'
+    echo "micromamba is not on the PATH. Install it: it fetches ${*:2}."
     return 1
   }
-  micromamba create -y -q -p "$temp/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
+  local verb=create
+  [ ! -d "$temp/$1" ] || verb=install
+  micromamba "$verb" -y -q -p "$temp/$1" -c conda-forge "${@:2}"
 }
 
-# What renders the chart and the kustomizations. $temp/renderers/bin has the programs.
+fetch_control_plane() {
+  conda_install kubernetes kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
+}
+
 fetch_renderers() {
-  micromamba create -y -q -p "$temp/renderers" -c conda-forge kubernetes-helm=4.2.0 kubernetes-client=1.34.3
+  command -v helm && command -v kubectl || conda_install renderers kubernetes-helm=4.2.0 kubernetes-client=1.34.3
 }
 
-# A server for S3, likewise. $temp/seaweedfs/bin/weed is the program.
+# with_renderers NAME SECONDS COMMAND…  A jest_step whose tests render the chart or the kustomizations.
+with_renderers() {
+  step 'helm and kubectl' 900 bash -c fetch_renderers
+  PATH="$temp/renderers/bin:$PATH" jest_step "$@"
+}
+
+# A server for S3.
 fetch_seaweedfs() {
-  micromamba create -y -q -p "$temp/seaweedfs" -c conda-forge seaweedfs=4.18
+  conda_install seaweedfs seaweedfs=4.18
 }
 
 # What test/kubernetes needs beside the control plane.
 fetch_node_programs() {
   apt_install containerd runc containernetworking-plugins iptables conntrack iproute2 buildah debootstrap prometheus || return 1
-  micromamba install -y -q -p "$temp/kubernetes" -c conda-forge kubernetes-node=1.34.3 coredns=1.8.4 kubernetes-helm=4.2.0 || return 1
+  conda_install kubernetes kubernetes-node=1.34.3 coredns=1.8.4 kubernetes-helm=4.2.0 || return 1
   [ -d "$temp/seaweedfs" ] || fetch_seaweedfs
 }
 
@@ -216,4 +227,4 @@ CHAOS_SEED="${CHAOS_SEED:-8}"
 SIM_FROM="${SIM_FROM:-1}"
 
 export temp NODE_24
-export -f system_packages apt_install install_packages fetch_node_24 fetch_control_plane fetch_renderers fetch_seaweedfs fetch_node_programs fetch_patroni
+export -f system_packages apt_install install_packages fetch_node_24 conda_install fetch_control_plane fetch_renderers fetch_seaweedfs fetch_node_programs fetch_patroni

@@ -15,7 +15,7 @@ import type { Role } from './edges.ts';
 export { nameOf, parseObjects } from '../../deploy/helm/render.ts';
 export type { KubeObject } from '../../deploy/helm/render.ts';
 
-export const KUBERNETES = join(ROOT, 'deploy', 'kubernetes');
+const KUBERNETES = join(ROOT, 'deploy', 'kubernetes');
 /** Folders below deploy/kubernetes that are applied as they are, by the name of their rendering. */
 export const APPLIED = { base: 'base', kind: 'overlays/kind', production: 'overlays/production' } as const;
 export type Applied = keyof typeof APPLIED;
@@ -24,7 +24,7 @@ export type Applied = keyof typeof APPLIED;
 const KUSTOMIZE_MAJOR_MIN = 5;
 
 /** What is missing here to render, a line for a person; undefined where nothing is. */
-export const missing: string | undefined = whatIsMissing();
+const missing: string | undefined = whatIsMissing();
 /** CI installs the programs, so there the tests run and fail. Bodies of skipped tests are run too, and get no objects. */
 const isSkipped = missing !== undefined && process.env['CI'] === undefined;
 if (isSkipped) process.stderr.write(`skipped: tests of rendered manifests: ${missing}\n`);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { parse } from 'yaml';
 import { ROOT, textOf } from '../../support/source.ts';
 import { describeWith } from '../../support/examples.ts';
-import { objectsOf } from '../kustomize.ts';
+import { objectsOf, rendering } from '../kustomize.ts';
 
 jest.setTimeout(180_000);
 
@@ -76,7 +76,17 @@ describe('the scripts', () => {
     });
   });
 
-  test('name the image, the namespace and the members of the overlay', () => {
+  test('make three nodes, each in a zone, all of which take pods', () => {
+    const { nodes } = parse(textOf(ROOT, 'deploy/kubernetes/kind/cluster.yaml')) as {
+      nodes: { role: string; labels: Record<string, string> }[];
+    };
+    expect(nodes.map(({ role }) => role)).toEqual(['control-plane', 'worker', 'worker']);
+    expect(new Set(nodes.map(({ labels }) => labels['topology.kubernetes.io/zone'])).size).toBe(3);
+  });
+});
+
+rendering('the scripts and the overlay', () => {
+  test('name the same image, workloads and Services', () => {
     const common = textOf(ROOT, 'deploy/kubernetes/kind/common.sh');
     const objects = objectsOf('kind');
     const names = objects.map(({ kind, metadata }) => `${kind.toLowerCase()}/${metadata.name}`);
@@ -88,13 +98,5 @@ describe('the scripts', () => {
     const services = names.filter((name) => name.startsWith('service/')).map((name) => name.slice('service/'.length));
     for (const [, name = ''] of textOf(ROOT, 'deploy/kubernetes/kind/up.sh').matchAll(/([\w-]+)\.\$NAMESPACE\.svc/g))
       expect(services).toContain(name);
-  });
-
-  test('make three nodes, each in a zone, all of which take pods', () => {
-    const { nodes } = parse(textOf(ROOT, 'deploy/kubernetes/kind/cluster.yaml')) as {
-      nodes: { role: string; labels: Record<string, string> }[];
-    };
-    expect(nodes.map(({ role }) => role)).toEqual(['control-plane', 'worker', 'worker']);
-    expect(new Set(nodes.map(({ labels }) => labels['topology.kubernetes.io/zone'])).size).toBe(3);
   });
 });

@@ -2,19 +2,17 @@
  * Goal: a copy of overlays/production may have names, a namespace and labels of its own, and still finds its own members, and no others.
  * Method: copies are made as docs/run/kubernetes.md says, changed and rendered.
  */
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import type { IService } from 'kubernetes-models/v1';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
 import { wrongAddresses } from '../addresses.ts';
 import { ROLES } from '../edges.ts';
-import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects, statefulSet } from '../kustomize.ts';
+import { copyOfProduction, kustomizeThat, nameOf, parseObjects, rendering, statefulSet } from '../kustomize.ts';
 import type { KubeObject } from '../kustomize.ts';
 import { allows } from '../policy.ts';
 import type { End } from '../policy.ts';
-
-const rendering = missing === undefined ? describe : describe.skip;
 
 const labels = [{ pairs: { owner: 'team' }, includeSelectors: true }];
 
