@@ -71,9 +71,6 @@ fi
 # A Job cannot be changed. The new one goes on where this one was.
 on_cluster delete job synod-init --ignore-not-found
 kubectl --context "$CONTEXT" apply -k "$here/../overlays/kind"
-if ! on_cluster get secret synod-console >/dev/null 2>&1; then
-  on_cluster create secret generic synod-console --from-literal="SYNOD_TOKEN=$(od -An -N32 -tx1 /dev/urandom | tr -d ' \n')"
-fi
 if [ "$existed" = true ] && [ "$build" = true ]; then
   # The image has the tag that it had: only pods that are made anew take the new one.
   on_cluster rollout restart statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-ctl deployment/synod-scaler deployment/synod-console

@@ -15,9 +15,9 @@ components:
   - ../../components/topology-spread
   - ../../components/network-policies
   - ../../components/scaler
-  # The console, read-only. It needs a Secret (docs/run/console.md):
+  # The console, read-only (docs/run/console.md):
   # - ../../components/console
-  # A backup in S3. It needs the Secrets that its kustomization.yaml names:
+  # A backup in S3. It needs the Secrets synod-backup and synod-backup-key (docs/run/kubernetes.md):
   # - ../../components/backup
   # Where the Prometheus operator runs:
   # - ../../components/monitoring
