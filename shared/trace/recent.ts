@@ -144,5 +144,5 @@ function follows(next: Deed, last: Deed): boolean {
 
 function overlap(a: Note | Deed, b: Note | Deed): boolean {
   if (!('first' in a && 'first' in b && 'count' in a && 'count' in b) || a.log !== b.log) return false;
-  return Number(a.first) < Number(b.first) + Number(b.count) && Number(b.first) < Number(a.first) + Number(a.count);
+  return Number(a.first) < Number(b.first) + b.count && Number(b.first) < Number(a.first) + a.count;
 }

@@ -49,7 +49,7 @@ export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
     const whole = all.filter(({ first, kind }) => first === undefined && kind !== 'answered');
     const slotted = all.filter(({ first }) => first !== undefined);
     const chosen = chosenIn(log, slotted, grouped(whole, ballotKey));
-    const end = Number(chosen.at(-1)?.first ?? 0) + (chosen.at(-1)?.count ?? 0);
+    const end = (chosen.at(-1)?.first ?? 0) + (chosen.at(-1)?.count ?? 0);
     for (const story of chosen) stories.push(story);
     for (const step of all) {
       if (step.word === 'refused') stories.push(withoutSlot(step, step.outcome === 'none' ? 'refused' : 'unknown'));
