@@ -145,7 +145,7 @@ function Folded({ folded }: Pick<Listing, 'folded'>): VNode | null {
   const { params } = useAddress();
   if (params['show'] === 'all')
     return (
-      <p class="hint proposals-under">
+      <p class="hint proposals-folded">
         <a href={linkTo('proposals', { ...params, show: undefined })}>
           {t('Fold away commands that changed no key', '折叠未改动任何键的命令')}
         </a>
@@ -153,7 +153,7 @@ function Folded({ folded }: Pick<Listing, 'folded'>): VNode | null {
     );
   if (folded === 0) return null;
   return (
-    <p class="hint proposals-under">
+    <p class="hint proposals-folded">
       {t(
         `Commands that changed no key, such as renewals of leases, are folded away: ${count(folded)}. `,
         `已折叠 ${count(folded)} 条未改动任何键的命令，例如租约续期。`,

@@ -36,7 +36,7 @@ export async function pageOf(source: Source, names: Names, which: Which): Promis
       ? storyAt(look, which.key)
       : look.stories.find((each) => each.log === log && hasRevision(each, which.revision));
   if (story === undefined) return { gone: goneOf(which, log) };
-  source.keep([...story.steps, ...story.promises].filter(({ kind }) => kind !== 'proposed'));
+  source.keep([...story.steps, ...story.promises()].filter(({ kind }) => kind !== 'proposed'));
   const named = await names.of([story], () => ({ revision, limit: CHANGES_MAX }));
   const proposal = proposalOf(story, named.get(story), look.members);
   return { ...proposal, caveats: [...proposal.caveats, ...names.troubles.values()] };

@@ -197,7 +197,7 @@ function promisesOf(story: Story): Text[] {
   const step = decisive(story);
   if (step?.ballot === undefined || step.ballot.round === 0 || awaited(story).length > 0) return [];
   const ballot = formatBallot(step.ballot);
-  const promised = story.promises.filter((each) => each.kind === 'promised' && atOneBallot(each, step));
+  const promised = story.promises().filter((each) => each.kind === 'promised' && atOneBallot(each, step));
   if (promised.length === 0)
     return [sentence(`the promises for ballot ${ballot} are no longer known`, `编号 ${ballot} 的承诺已无从得知`)];
   const who = nameOf(...membersOf(promised).map((member) => ({ role: roleOf(member), id: member.id })));
@@ -205,8 +205,8 @@ function promisesOf(story: Story): Text[] {
   const ago = agoMs < 60_000 ? msText(Math.max(0, agoMs)) : ageText(agoMs);
   return [
     sentence(
-      `${who.en} promised ballot ${ballot}, from ${ago} earlier on. One promise serves all later slots`,
-      `${who.zh} 自 ${ago} 之前起承诺了编号 ${ballot}。一次承诺适用于之后的所有槽位`,
+      `${who.en} promised ballot ${ballot}, the first of them ${ago} earlier. One promise serves all later slots`,
+      `${who.zh} 承诺了编号 ${ballot}，最早的在 ${ago} 之前。一次承诺适用于之后的所有槽位`,
     ),
   ];
 }

@@ -19,8 +19,8 @@ export interface Story {
   readonly atMs: number;
   readonly outcome: Outcome;
   readonly steps: readonly Seen[];
-  /** Phase 1 of the ballots of those steps, however long ago. */
-  readonly promises: readonly Seen[];
+  /** Phase 1 of the ballots of those steps, however long ago. It is looked up only for the few stories that are shown. */
+  readonly promises: () => readonly Seen[];
   /** Of a store: those that it has made. */
   readonly revisions?: { readonly first: number; readonly last: number } | undefined;
   /** A slot of a store that has changed no key. */
@@ -58,7 +58,7 @@ export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
     for (const step of waiting.filter((each) => each.log === log)) {
       const open = slotted.filter(({ first = 0 }) => first >= end).slice(-STEPS_MAX);
       const promises = whole.filter(({ wallMs }) => wallMs >= startOf(step)).slice(-STEPS_MAX);
-      stories.push({ ...withoutSlot(step, 'waiting'), steps: [step, ...open], promises });
+      stories.push({ ...withoutSlot(step, 'waiting'), steps: [step, ...open], promises: () => promises });
     }
   }
   return { stories: stories.sort((a, b) => a.atMs - b.atMs), others: others.sort((a, b) => a.wallMs - b.wallMs) };
@@ -75,7 +75,7 @@ function withoutSlot(step: Seen, outcome: Outcome): Story {
     atMs: startOf(step),
     outcome,
     steps: [step],
-    promises: [],
+    promises: () => [],
   };
 }
 
@@ -108,10 +108,13 @@ function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<str
     // What opens a session or is a no-op is learned, but the store never sees it.
     const isPassed = applied === undefined && first < lastApplied && steps.some(({ kind }) => kind === 'learned');
     const isUpkeep = isStoreLog(log) && (isPassed || (applied?.revisions === 0 && applied.revision > 0));
-    const promises = [...new Set(steps.map(ballotKey))].flatMap((key) => (key === '' ? [] : (rounds.get(key) ?? [])));
     const atMs = steps.reduce((least, step) => Math.min(least, startOf(step)), Infinity);
-    const about = { key: `${first}@${log}`, log, first, count: end - first, atMs, revisions, isUpkeep, gapFrom };
-    return [{ ...about, outcome: 'chosen', steps, promises: promises.slice(0, STEPS_MAX) }];
+    const promises = (): Seen[] =>
+      [...new Set(steps.map(ballotKey))]
+        .flatMap((key) => (key === '' ? [] : (rounds.get(key) ?? [])))
+        .slice(0, STEPS_MAX);
+    const [key, count] = [`${first}@${log}`, end - first];
+    return [{ key, log, first, count, atMs, outcome: 'chosen', steps, promises, revisions, isUpkeep, gapFrom }];
   });
 }
 

@@ -19,7 +19,7 @@ export function wholeOf({ steps }: Story): Seen | undefined {
 
 /** Its phase 1, if it waited for that. */
 export function awaited(story: Story): readonly Seen[] {
-  const { promises, outcome } = story;
+  const [promises, outcome] = [story.promises(), story.outcome];
   const sinceMs = story.atMs - (wholeOf(story)?.kind === 'chosen' ? SOON_MS : 0);
   const isAwaited = promises.some(
     ({ kind, word, wallMs }) => kind === 'quorum' && word === 'reached' && wallMs >= sinceMs,
