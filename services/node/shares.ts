@@ -45,7 +45,7 @@ function divide(members: readonly ConfiguredRole[], bytes: number): (member: Con
     throw new SynodError(
       'INVALID_ARGUMENT',
       `Cannot start: the memory budget of this process is ${mib(bytes)}, and its members need ${sizeText(needed)}. ` +
-        `Raise --memory, which is by default half of the heap or of the container${taken > 0 ? ", or lower the members' own settings of memory" : ''}`,
+        `Give it a heap (node --max-old-space-size) and a container of at least twice that, and raise --memory if it is set${taken > 0 ? ", or lower the members' own settings of memory" : ''}`,
     );
   return (member) => member.config.memory ?? Math.floor(((bytes - taken) * weightOf(member)) / weights);
 }

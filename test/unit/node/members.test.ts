@@ -104,7 +104,7 @@ describe('shares', () => {
   });
 
   test('that do not fit are refused', () => {
-    expect(() => mibs(ALL, 127)).toThrow('is 127MiB, and its members need 128MiB');
+    expect(() => mibs(ALL, 127)).toThrow(/is 127MiB, and its members need 128MiB.*--max-old-space-size/);
     write('learner-1.env', 'SYNOD_MEMORY=600MiB');
     expect(() => mibs(ALL, 640)).toThrow(/need 664MiB.*lower the members' own/);
   });
