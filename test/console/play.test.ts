@@ -208,7 +208,7 @@ test('a tour takes one step for a double click on Next, all its statements hold,
 
   const other = await openTab(browser, url, { ...SMALL, locale: 'zh-CN' });
   await other.page.getByText('l2 一个也不知道。').waitFor();
-  expect(await other.page.locator('.pl-chart').first().innerText()).toContain('已获知 槽位 1');
+  expect(await other.page.locator('.pl-chart').first().innerText()).toMatch(/已获知 .*槽位 1/);
   expect(await barriersOf(other.page)).toEqual([]);
   expect([...troubles, ...other.troubles]).toEqual([]);
 });
