@@ -175,6 +175,14 @@ test('commands that changed no key are folded away, and forgotten slots are a ga
   });
 });
 
+test('a slot and a revision are found in the words in which the page names them', async () => {
+  const source = remembering(stepsOf([...command(0, 1), ...command(10, 1)]));
+  for (const find of ['#10', 'slot 10', 'Slot #10', '槽位 10'])
+    expect(await rowsOf(source, { find })).toEqual(['10 rev. 20 chosen']);
+  for (const find of ['rev. 10', 'revision 10', '修订号 10'])
+    expect(await rowsOf(source, { find })).toEqual(['0 rev. 10 chosen']);
+});
+
 test('the slowest come first, each with the step that took the time; a disk that nobody waited for is not it', async () => {
   const parts = [{ disk: 300 }, { network: 100 }, { queue: 500 }, { apply: 200 }, { way: 400 }];
   const source = remembering(stepsOf(parts.flatMap((part, slot) => command(slot, 1, part))));

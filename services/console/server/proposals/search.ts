@@ -9,9 +9,11 @@ export type Match = (story: Story) => Omit<Focus, 'limit'> | undefined;
 
 /** The function returned is called for each look. */
 export async function searchFor(find: string, names: Names): Promise<(stories: readonly Story[]) => Promise<Match>> {
-  const [, only, digits] = /^(#|rev\.? ?)?(\d{1,15})$/i.exec(find) ?? [];
-  const slot = only === undefined || only === '#' ? Number(digits) : NaN;
-  const revision = only === '#' ? NaN : Number(digits);
+  const [, asSlot, asRevision, digits] =
+    /^(?:(#|slot ?#?|槽位 ?)|(rev\.? ?|revision ?|修订号 ?))?(\d{1,15})$/i.exec(find) ?? [];
+  const only = asSlot ?? asRevision;
+  const slot = asRevision === undefined ? Number(digits) : NaN;
+  const revision = asSlot === undefined ? Number(digits) : NaN;
   const records = only === undefined ? await names.slotsOf(find) : [];
   const hasId = (story: Story): boolean =>
     records.some((record) => record.log === story.log && hasSlot(story, record.slot ?? NaN)) ||
