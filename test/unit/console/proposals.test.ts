@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test } from '@jest/globals';
+import { afterAll, expect, jest, test } from '@jest/globals';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
 import { lister, pageOf } from '../../../services/console/server/proposals/listing.ts';
 import { remembered } from '../../../services/console/server/proposals/live.ts';
@@ -181,6 +181,18 @@ test('a slot and a revision are found in the words in which the page names them'
     expect(await rowsOf(source, { find })).toEqual(['10 rev. 20 chosen']);
   for (const find of ['rev. 10', 'revision 10', '修订号 10'])
     expect(await rowsOf(source, { find })).toEqual(['0 rev. 10 chosen']);
+});
+
+test('a command that may turn out to change no key is no row, unless it stays unapplied', async () => {
+  const source = remembering(stepsOf([...command(0, 1), ...command(1, 0).filter(([, member]) => member !== L1)]));
+  const now = jest.spyOn(Date, 'now').mockReturnValue(11_100);
+  try {
+    expect(await rowsOf(source)).toEqual(['0 rev. 10 chosen']);
+    now.mockReturnValue(20_000);
+    expect(await rowsOf(source)).toEqual(['1 a command chosen', '0 rev. 10 chosen']);
+  } finally {
+    now.mockRestore();
+  }
 });
 
 test('the slowest come first, each with the step that took the time; a disk that nobody waited for is not it', async () => {

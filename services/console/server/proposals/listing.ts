@@ -1,5 +1,6 @@
 /** The stories that a filter selects, as one page of the list; and the page of one story. */
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { sentence, text } from '../../../../shared/ops/language.ts';
 import type { Filter, Gap, Listing, Notice, Proposal, Row, Which } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
@@ -67,7 +68,9 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
   let held: { readonly key: string; readonly untilMs: number } | undefined;
   return async () => {
     const look = await source.look();
-    const inLog = look.stories.filter((story) => log === undefined || story.log === log);
+    const inLog = look.stories.filter(
+      (story) => (log === undefined || story.log === log) && !(source.isLive && isOnItsWay(story)),
+    );
     const match = await search?.(inLog);
     const isFolded = (story: Story): boolean => story.isUpkeep === true && filter.all !== true && find === undefined;
     const isWanted = (story: Story): boolean =>
@@ -122,6 +125,12 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
         shown.length > 0 ? undefined : emptyOf(filter, source.isLive, filter.at !== undefined && here === undefined),
     };
   };
+}
+
+/** Only a learner can tell whether a command changes a key. Without this wait, renewals of leases would flash up in the list. */
+function isOnItsWay({ log, outcome, atMs, steps }: Story): boolean {
+  const isNew = outcome === 'chosen' && Date.now() - atMs < FEATURE_MS;
+  return isNew && isStoreLog(log) && !steps.some(({ kind }) => kind === 'applied');
 }
 
 function slowestOf(stories: readonly Story[]): Story[] {
