@@ -195,6 +195,11 @@ test('a command that may turn out to change no key is no row, unless it stays un
   }
 });
 
+test('the votes that are known are not counted if they are those of a minority', async () => {
+  const source = recorded([...write(0), ...write(1).filter(([, member]) => member !== A2)]);
+  expect((await newest(source)).sentence.en).toMatch(/^It was chosen in slot 1 of log orders, applied by/);
+});
+
 test('the slowest come first, each with the step that took the time; a disk that nobody waited for is not it', async () => {
   const parts = [{ disk: 300 }, { network: 100 }, { queue: 500 }, { apply: 200 }, { way: 400 }];
   const source = remembering(stepsOf(parts.flatMap((part, slot) => command(slot, 1, part))));

@@ -125,7 +125,7 @@ export function proposalOf(
   const proposal = story.steps.find((step) => step.proposal !== undefined)?.proposal;
   return {
     row: rowOf(story, named, role),
-    sentence: sentenceOf(story),
+    sentence: sentenceOf(story, members.filter((member) => isOf(member, 'acceptor')).length),
     caveats: [...(isPartial(story) ? [partial] : []), ...promisesOf(story)],
     lanes,
     steps: marks.map((mark, at) => drawn(mark, marks.slice(0, at), lanes)),
@@ -211,9 +211,9 @@ function promisesOf(story: Story): Text[] {
   ];
 }
 
-function sentenceOf(story: Story): Text {
+function sentenceOf(story: Story, acceptors: number): Text {
   const [step] = story.steps;
-  if (story.outcome === 'chosen' || step === undefined) return chosenSentence(story);
+  if (story.outcome === 'chosen' || step === undefined) return chosenSentence(story, acceptors);
   const [who, log, waited] = [memberNameOf(step.member), placeOf(story.log), msText(step.ms)];
   if (story.outcome === 'waiting')
     return sentence(
@@ -230,7 +230,7 @@ function sentenceOf(story: Story): Text {
   );
 }
 
-function chosenSentence(story: Story): Text {
+function chosenSentence(story: Story, acceptors: number): Text {
   const [log, slots, whole] = [placeOf(story.log), slotsOf(story), wholeOf(story)];
   const subject =
     story.count === 1
@@ -245,7 +245,8 @@ function chosenSentence(story: Story): Text {
     ? 0
     : membersOf(stepsOf(story, 'voted').filter((vote) => atOneBallot(vote, decisive(story)))).length;
   const applied = isPartial(story) ? 0 : membersOf(stepsOf(story, 'applied')).length;
-  if (votes > 0) parts.push(text(` with ${countText(votes, 'vote')}`, `，得到 ${votes} 票`));
+  // Members are not asked at one instant, and forget: the known votes may be fewer than those that chose it.
+  if (votes > acceptors / 2) parts.push(text(` with ${countText(votes, 'vote')}`, `，得到 ${votes} 票`));
   if (applied > 0) parts.push(text(`, applied by ${countText(applied, 'learner')}`, `，已由 ${applied} 个学习者应用`));
   if (whole?.kind === 'answered')
     parts.push(text(`, and answered after ${msText(whole.ms)}`, `，${msText(whole.ms)} 后得到答复`));
