@@ -121,7 +121,10 @@ test('a revision in Store leads to its promises, votes and syncs, or to why they
   for (const step of ['acceptor 3 vote votes', 'acceptor 3 fsync', 'chosen has a quorum', 'learner 2 applied'])
     await row(step).waitFor();
   await page.getByRole('button', { name: 'Next step' }).click();
-  await page.getByRole('status').getByText('takes it from a client').waitFor();
+  await page
+    .getByRole('status')
+    .getByText(/takes it from a (client|learner)/)
+    .waitFor();
   expect(await barriersOf(page)).toEqual([]);
   await page.getByRole('link', { name: 'linked', exact: true }).click();
   await page.getByText('pear', { exact: true }).waitFor();

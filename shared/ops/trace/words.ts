@@ -2,6 +2,7 @@
 import { memberShort } from '../../client/trace.ts';
 import type { ProposalId, Ballot } from '../../client/index.ts';
 import type { Traced, TracedVotes } from '../../client/trace.ts';
+import { isStoreLog } from '../../machine/stores.ts';
 import { FAST, formatBallot, isFast, sameBallot } from '../../paxos/ballot.ts';
 import type { TraceKind, TraceMessage } from '../../wire/codec/trace.ts';
 import { showName } from '../text.ts';
@@ -132,7 +133,13 @@ const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
 
 /** `deed`: what the member does. `at` is the event's ballot. */
 const STEPS = {
-  propose: { name: text('propose', '提议'), deed: () => text('takes it from a client', '从客户端收到提案') },
+  propose: {
+    name: text('propose', '提议'),
+    deed: (_, { member, log }) =>
+      member.role === 'proposer' && isStoreLog(log)
+        ? text('takes it from a learner', '从学习者收到提案')
+        : text('takes it from a client', '从客户端收到提案'),
+  },
   forward: {
     name: text('forward', '转发'),
     deed: () => text('takes it from another proposer', '从另一个提议者收到提案'),

@@ -200,6 +200,11 @@ test('the votes that are known are not counted if they are those of a minority',
   expect((await newest(source)).sentence.en).toMatch(/^It was chosen in slot 1 of log orders, applied by/);
 });
 
+test('of a command of a store, only the learner has met the client', async () => {
+  const { steps } = await newest(remembering(stepsOf(command(0, 1))));
+  expect(steps.slice(0, 2).map(({ told }) => told.en)).toEqual(['takes it from a client', 'takes it from a learner']);
+});
+
 test('the slowest come first, each with the step that took the time; a disk that nobody waited for is not it', async () => {
   const parts = [{ disk: 300 }, { network: 100 }, { queue: 500 }, { apply: 200 }, { way: 400 }];
   const source = remembering(stepsOf(parts.flatMap((part, slot) => command(slot, 1, part))));
