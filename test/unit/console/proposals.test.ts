@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, jest, test } from '@jest/globals';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
+import { placeSteps } from '../../../services/console/page/proposals/layout.ts';
 import { lister, pageOf } from '../../../services/console/server/proposals/listing.ts';
 import { remembered } from '../../../services/console/server/proposals/live.ts';
 import { Names } from '../../../services/console/server/proposals/names.ts';
@@ -203,6 +204,11 @@ test('the votes that are known are not counted if they are those of a minority',
 test('of a command of a store, only the learner has met the client', async () => {
   const { steps } = await newest(remembering(stepsOf(command(0, 1))));
   expect(steps.slice(0, 2).map(({ told }) => told.en)).toEqual(['takes it from a client', 'takes it from a learner']);
+});
+
+test.each([150, 1_000])('in %d pixels, no step is drawn to the left of an earlier one', async (width) => {
+  const xs = placeSteps((await newest(remembering(stepsOf(command(0, 1))))).steps, width);
+  expect(xs).toEqual(xs.toSorted((a, b) => a - b));
 });
 
 test('the slowest come first, each with the step that took the time; a disk that nobody waited for is not it', async () => {

@@ -7,7 +7,7 @@ const ARROW = 16;
 
 /**
  * The x of each step, from 0 to `width` or, if they do not fit, beyond. A step is where its time puts it, unless it has to move right to
- * leave room for the step before it or for the arrow that leads to it.
+ * leave room for the step before it or for the arrow that leads to it. All later steps move with it, so that their order stays.
  */
 export function placeSteps(steps: readonly Step[], width: number): number[] {
   // The root of each wait: a long one still stands out, and leaves room for the short ones.
@@ -27,7 +27,7 @@ function placed(steps: readonly Step[], times: readonly number[], scale: number)
   const last = new Map<number, number>();
   for (const [at, { lane, from }] of steps.entries()) {
     const arrows = from.map((sender) => (xs[sender] ?? 0) + ARROW);
-    const x = Math.max((times[at] ?? 0) * scale, (last.get(lane) ?? -Infinity) + NAMED, ...arrows);
+    const x = Math.max((times[at] ?? 0) * scale, xs.at(-1) ?? 0, (last.get(lane) ?? -Infinity) + NAMED, ...arrows);
     xs.push(x);
     last.set(lane, x);
   }
