@@ -274,7 +274,7 @@ function Line({
 
 function Notices({ notices }: { readonly notices: readonly Notice[] }): VNode {
   return (
-    <Card title={t('Leaders, rejects and collisions', '领导者、拒绝与冲突')}>
+    <Card title={t('Leaders, pauses, rejects and collisions', '领导者、停顿、拒绝与冲突')}>
       {notices.length === 0 && <p class="muted">{t('None so far.', '暂时没有。')}</p>}
       <ol class="proposals-notices">
         {notices.map(({ key, atMs, health, told, times }) => (
