@@ -41,7 +41,7 @@ const OPTIONS = {
   bundle: true,
   platform: 'node',
   format: 'esm',
-  target: 'node20.19',
+  target: 'node26',
   // LMDB and bcrypt find their binaries by their own place. The others are loaded on demand.
   external: ['lmdb', 'bcrypt', '@grpc/*'],
   banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);" },

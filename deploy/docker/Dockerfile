@@ -3,8 +3,8 @@
 #   docker build --file deploy/docker/Dockerfile --tag synod:0.3.0-dev .
 #
 # The tag below is exact, but a tag can be moved: whoever publishes an image pins its digest,
-#   --build-arg NODE_IMAGE=node:24.21.0-bookworm-slim@sha256:…
-ARG NODE_IMAGE=node:24.21.0-bookworm-slim
+#   --build-arg NODE_IMAGE=node:26.15.1-bookworm-slim@sha256:…
+ARG NODE_IMAGE=node:26.15.1-bookworm-slim
 
 # What runs: the packages of the lock file, without those for development. None is compiled: lmdb and bcrypt bring their binaries.
 FROM ${NODE_IMAGE} AS packages

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
 const at = (...parts) => join(ROOT, ...parts);
 
-const NODE_MIN = [20, 19];
+const NODE_MIN = 26;
 const PACKAGES_STAMP = at('node_modules', '.synod-stamp');
 const BUILD_STAMP = at('dist', '.synod-stamp');
 /** What the build reads; the same folders as in tsconfig.build.json. */
@@ -36,10 +36,9 @@ export async function prepare({ mayInstall = true } = {}) {
 }
 
 function checkNode() {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1])) return;
+  if (parseInt(process.versions.node) >= NODE_MIN) return;
   fail(
-    `Synod needs Node ${NODE_MIN.join('.')} or newer and this is Node ${process.versions.node}; install a newer one from https://nodejs.org.`,
+    `Synod needs Node ${NODE_MIN} or newer and this is Node ${process.versions.node}; install a newer one from https://nodejs.org.`,
   );
 }
 
@@ -113,7 +112,7 @@ async function build() {
   const hash = sourcesHash();
   // Without the stamp a build that is cut off is seen as one that is missing.
   rmSync(BUILD_STAMP, { force: true });
-  const tsc = at('node_modules', 'typescript', 'bin', 'tsc');
+  const tsc = at('node_modules', '@typescript', 'native', 'bin', 'tsc');
   // Checking types would take longer than the rest of the build; `npm run typecheck` does it.
   if ((await run(process.execPath, [tsc, '-p', 'tsconfig.build.json', '--noCheck'])) !== 0)
     fail('The build failed; the compiler says above where. Nothing was started.');

@@ -4,8 +4,6 @@ import { setFlagsFromString } from 'node:v8';
 export function tuneEngine(): void {
   // Large values lie outside the heap but count towards its growth, so a small heap would be collected whole every few writes.
   setFlagsFromString('--heap-growing-percent=300');
-  // Maglev, the quick one of the two optimising compilers, comes with Node 22.
-  if (parseInt(process.versions.node) < 22) return;
   // Most functions run once for each batch. By default they would stay slow for minutes under a light load, and then all take
   // the slow compiler's time at once.
   setFlagsFromString('--invocation-count-for-feedback-allocation=2');

@@ -153,7 +153,7 @@ function start(job: Job): Load {
     )
     .finally(() => {
       clearInterval(progress);
-      process.disconnect();
+      process.disconnect?.();
     });
   return load;
 }

@@ -181,7 +181,7 @@ describe('the installed package', () => {
     symlinkSync(join(ROOT, 'node_modules/@types/node'), join(project, 'types/node'));
     const flags = '--noEmit --strict --module nodenext --target es2022 --typeRoots types --types node'.split(' ');
     const files = [saved('typed.mts', program), saved('typed.cts', program)];
-    const { out } = run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), ...flags, ...files]);
+    const { out } = run(process.execPath, [join(ROOT, 'node_modules/@typescript/native/bin/tsc'), ...flags, ...files]);
     expect([...out.matchAll(/^(\S+)\((\d+),\d+\): error/gm)].map(([, file, line]) => [file, line])).toEqual([
       ['typed.cts', '10'],
       ['typed.mts', '10'],

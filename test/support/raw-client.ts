@@ -64,7 +64,7 @@ export class RawClient {
   /** `to`: a port of this machine, or a connection that somebody else made. */
   constructor(to: number | Socket) {
     this.socket = typeof to === 'number' ? connect(to, '127.0.0.1') : to;
-    this.socket.on('data', (bytes) => {
+    this.socket.on('data', (bytes: Buffer) => {
       this.#read(bytes);
     });
     this.socket.on('error', () => undefined);
