@@ -54,7 +54,7 @@ async function opened(...args: string[]): Promise<Opened> {
     const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
     const session = await fetch(`${url}api/session`, { method: 'POST', headers, body: '{}' });
     const name = /^\S+\.jsonl/m.exec(out)![0];
-    expect(await session.json()).toMatchObject({ source: 'recording', name });
+    expect(await session.json()).toMatchObject({ source: 'recording', name: { en: name } });
     const overview = (await firstOf(signInUrl, 'overview')) as Overview;
     const listing = (await firstOf(signInUrl, 'proposals.list')) as Listing;
     return { out, recording: await readRecording(join(folder, name)), overview, listing };
