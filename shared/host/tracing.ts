@@ -5,6 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
 import type { Clock } from '../base/clock.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Log } from '../base/log.ts';
 import { isUsersLog } from '../trace/recent.ts';
 import type { Kept } from '../trace/recent.ts';
@@ -45,6 +46,11 @@ const GATHER_MS = 20;
 const BUSY_GATHER_MS = 100;
 /** Events in one message. */
 const FRAME_EVENTS = 256;
+/** Of an answer to Recent: the steps, and what waits. The rest of the message is for the numbers of the lasting steps. */
+const STEPS_BYTES_MAX = (LIMITS.messageBytesMax * 3) / 4;
+const WAITING_BYTES_MAX = LIMITS.messageBytesMax / 8;
+/** A step takes no more, besides the name of its log and its `why`. */
+const STEP_BYTES = 256;
 
 export class Tracing {
   readonly tracer: Tracer;
@@ -82,12 +88,23 @@ export class Tracing {
     const { recent } = this.tracer;
     const { steps, first, lasting } = recent.read(start === this.#start ? after : 0);
     const atMs = this.#clock.now();
-    const waiting = [...recent.waiting()].flatMap(({ log, count, since }) =>
-      isUsersLog(log)
-        ? writeStep({ number: 0, what: { kind: 'proposed', log, count, isDeed: true }, atMs, ms: atMs - since })
-        : [],
-    );
-    return { ...stampOf(self, atMs), start: this.#start, steps: steps.flatMap(writeStep), first, lasting, waiting };
+    const waiting = [...recent.waiting()]
+      .filter(({ log }) => isUsersLog(log))
+      .sort((a, b) => a.since - b.since)
+      .map(({ log, count, since }): Kept => ({
+        number: 0,
+        what: { kind: 'proposed', log, count, isDeed: true },
+        atMs,
+        ms: atMs - since,
+      }));
+    return {
+      ...stampOf(self, atMs),
+      start: this.#start,
+      steps: writeSteps(steps, STEPS_BYTES_MAX),
+      first,
+      lasting,
+      waiting: writeSteps(waiting, WAITING_BYTES_MAX),
+    };
   }
 
   #follow(request: TraceServiceFollowRequest, stream: Follower): void {
@@ -124,13 +141,20 @@ function stampOf(
   return { role: writeRole(role), id, timeUs: Math.round(nowMs * 1_000), wallUs };
 }
 
-/** None for a note that is no event. */
-function writeStep({ number, what, atMs, ms }: Kept): TraceStep[] {
-  const draft = 'isDeed' in what ? what : noteDraft(what);
-  if (draft === undefined) return [];
-  const { revision = 0, revisions = 0 } = 'isDeed' in what ? what : {};
-  const event = writeTraceEvent(eventOf(draft, number, atMs));
-  return [{ event, tookUs: Math.max(0, Math.round(ms * 1_000)), revision, revisions }];
+/** The first that fit, without the notes that are no events. */
+function writeSteps(all: readonly Kept[], bytesMax: number): TraceStep[] {
+  const steps: TraceStep[] = [];
+  let bytes = 0;
+  for (const { number, what, atMs, ms } of all) {
+    const draft = 'isDeed' in what ? what : noteDraft(what);
+    if (draft === undefined) continue;
+    const event = writeTraceEvent(eventOf(draft, number, atMs));
+    bytes += STEP_BYTES + Buffer.byteLength(event.log) + Buffer.byteLength(event.why);
+    if (bytes > bytesMax) break;
+    const { revision = 0, revisions = 0 } = 'isDeed' in what ? what : {};
+    steps.push({ event, tookUs: Math.max(0, Math.round(ms * 1_000)), revision, revisions });
+  }
+  return steps;
 }
 
 /** Writes one follower's queue to its stream. */

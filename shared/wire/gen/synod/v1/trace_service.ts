@@ -66,12 +66,15 @@ export interface TraceServiceRecentResponse {
   /** As for Follow. */
   timeUs: number;
   wallUs: number;
-  /** The oldest first. */
+  /** The oldest first, as many as fit into a message. Ask with `after` for the rest. */
   steps: TraceStep[];
   /** The role remembers all steps from this sequence number on, and of the earlier ones those in `lasting`. */
   first: number;
   lasting: number[];
-  /** What waits for its answer at a proposer now: for each log one PROPOSED, which has taken as long as its oldest proposal. */
+  /**
+   * What waits for its answer at a proposer now: for each log one PROPOSED, which has taken as long as its oldest proposal.
+   * Of very many logs, those that have waited longest.
+   */
   waiting: TraceStep[];
 }
 
