@@ -1,4 +1,4 @@
-/** Goal: a store names the keys of its revisions. Method: its handler on a log in memory. test/console/proposals.test.ts has the rights. */
+/** Goal: a store names the keys of its revisions. Method: its handler on a log in memory. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { changesService } from '../../../../services/learner/etcd/changes.ts';
 import { MARK_ABOVE } from '../../../../shared/kv/marks.ts';
@@ -6,6 +6,7 @@ import type { Call } from '../../../../shared/wire/calls.ts';
 import { CompactionRequest, DeleteRangeRequest, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ChangesRequest } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
+import { Request } from '../../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { MemoryCall } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { servedStore, StoreLog } from '../../../support/store-log.ts';
@@ -26,14 +27,14 @@ const remove = (key: string, end = ''): Promise<unknown> =>
     request: { $case: 'deleteRange', value: DeleteRangeRequest.create({ key: utf8(key), rangeEnd: utf8(end) }) },
   });
 
-async function named(wish: Partial<ChangesRequest>): Promise<string[]> {
+async function named(wish: Partial<ChangesRequest>, user?: string): Promise<string[]> {
   const handler = changesService(servedStore(learner.node)).handlers['changes'] as (
     request: object,
     call: Call,
   ) => Promise<ChangesResponse>;
   const { changes, more } = await handler(
     ChangesRequest.create({ last: 1_000_000n, limit: 3, ...wish }),
-    new MemoryCall(),
+    new MemoryCall(user === undefined ? {} : { caller: { role: 'client', id: undefined, name: `client ${user}` } }),
   );
   const lines = changes.map(({ revision, key, deleted }) => `${revision} ${Buffer.from(key).toString()} ${deleted}`);
   return more ? [...lines, 'more'] : lines;
@@ -54,4 +55,31 @@ test('a large deletion is one change', async () => {
   await Promise.all(Array.from({ length: count }, (_, at) => put(`k${at}`)));
   await remove('k', 'l');
   expect(await named({ first: BigInt(count + 2) })).toEqual([`${count + 2} k0 ${count}`]);
+});
+
+test('a user learns nothing of keys that they may not read: not by a search, a large deletion, or that there are more', async () => {
+  await put('open/plan');
+  await Promise.all(Array.from({ length: MARK_ABOVE + 1 }, (_, at) => put(`secret/${at}`)));
+  await remove('secret/', 'secret0');
+  await put('secret/plan');
+  const of = ($case: string, value: object): Request => Request.fromPartial({ request: { $case, value } } as never);
+  const perm = { permType: 0, key: utf8('open/'), rangeEnd: utf8('open0') } as const;
+  for (const request of [
+    ...['root', 'ann'].flatMap((name) => [
+      of('userAdd', { name }),
+      of('roleAdd', { name }),
+      of('userGrantRole', { user: name, role: name }),
+    ]),
+    of('roleGrantPermission', { name: 'ann', perm }),
+    of('authEnable', {}),
+  ])
+    await learner.node.submit(request);
+  expect(await named({ limit: 2 }, 'root')).toEqual([
+    `${MARK_ABOVE + 5} secret/plan 0`,
+    `${MARK_ABOVE + 4} secret/0 ${MARK_ABOVE + 1}`,
+    'more',
+  ]);
+  expect(await named({ limit: 1 }, 'ann')).toEqual(['2 open/plan 0']);
+  expect(await named({ limit: 0, keyPart: utf8('secret') }, 'ann')).toEqual([]);
+  await expect(named({})).rejects.toThrow('user name is empty');
 });
