@@ -43,7 +43,9 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
         </p>
         {problems.map(({ key, title, detail }) => (
           <p key={key}>
-            <b>{said(title)}</b> {said(detail)}
+            <b>{said(title)}</b>
+            <br />
+            {said(detail)}
           </p>
         ))}
         {notesOf(member).map((note, at) => (
