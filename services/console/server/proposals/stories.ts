@@ -41,14 +41,14 @@ const STEPS_MAX = 60;
 
 /** `waiting`: what the proposers say has no answer now. Nothing else is ever shown as waiting. */
 export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
-  const logs = grouped(steps, ({ log }) => log);
+  const logs = Map.groupBy(steps, ({ log }) => log);
   const stories: Story[] = [];
   const others: Seen[] = [];
   for (const log of new Set([...logs.keys(), ...waiting.map((step) => step.log)])) {
     const all = logs.get(log) ?? [];
     const whole = all.filter(({ first, kind }) => first === undefined && kind !== 'answered');
     const slotted = all.filter(({ first }) => first !== undefined);
-    const chosen = chosenIn(log, slotted, grouped(whole, ballotKey));
+    const chosen = chosenIn(log, slotted, Map.groupBy(whole, ballotKey));
     const end = (chosen.at(-1)?.first ?? 0) + (chosen.at(-1)?.count ?? 0);
     for (const story of chosen) stories.push(story);
     for (const step of all) {
@@ -132,12 +132,6 @@ function provesChosen({ kind }: Seen): boolean {
 
 function ballotKey({ ballot }: Seen): string {
   return ballot === undefined ? '' : formatBallot(ballot);
-}
-
-function grouped(steps: Iterable<Seen>, keyOf: (step: Seen) => string): Map<string, Seen[]> {
-  const groups = new Map<string, Seen[]>();
-  for (const step of steps) if (groups.get(keyOf(step))?.push(step) === undefined) groups.set(keyOf(step), [step]);
-  return groups;
 }
 
 export function startOf({ wallMs, ms }: Seen): number {
