@@ -1,4 +1,4 @@
-import type { Act, Feed, Health, Nothing, Role, Text } from './protocol.ts';
+import type { Act, Feed, Health, Nothing, Role, Text, Told } from './protocol.ts';
 
 /** `unknown`: its client was told so. */
 export const OUTCOMES = ['chosen', 'waiting', 'refused', 'unknown'] as const;
@@ -88,6 +88,10 @@ export interface Proposal {
   readonly row: Row;
   /** What happened to it. */
   readonly sentence: Text;
+  /** Why it was refused. */
+  readonly quote?: string | undefined;
+  /** On its own page: as those of a listing. */
+  readonly troubles?: readonly Told[];
   /** What the picture cannot show. */
   readonly caveats: readonly Text[];
   readonly lanes: readonly Lane[];
@@ -101,6 +105,8 @@ export interface Notice {
   readonly atMs: number;
   readonly health: Health;
   readonly told: Text;
+  /** The member's reason. */
+  readonly quote?: string | undefined;
   readonly times: number;
 }
 
@@ -110,7 +116,7 @@ export interface Listing {
   /** Commands of stores that are left out, because they changed no key. */
   readonly folded: number;
   /** Why keys are not named. */
-  readonly troubles: readonly Text[];
+  readonly troubles: readonly Told[];
   /** Earlier rows that match, too. */
   readonly more: number;
   /** The first row when paused; live, a recent one; at the end of a recording, the last that was chosen. */

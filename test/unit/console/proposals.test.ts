@@ -301,6 +301,22 @@ test('collisions, rejects and leaders are told, and repeats are counted', async 
   ]);
 });
 
+test('the reasons of members, which are English, stand beside the sentences', async () => {
+  const { notices, featured } = await listingOf(
+    recorded([
+      [1, P1, 'campaign', { ballot, why: 'nobody leads' }],
+      [2, P1, 'campaign', { ballot, why: 'its leader is silent' }],
+      [5, P1, 'answered', { word: 'refused', outcome: 'none', why: 'the queue is full' }],
+    ]),
+  );
+  const told = { en: 'Proposer 1 campaigns for log orders:', zh: '提议者 1 竞选日志 orders 的领导者。' };
+  expect(notices).toMatchObject(['its leader is silent', 'nobody leads'].map((quote) => ({ told, quote })));
+  expect([featured?.sentence.zh, featured?.quote]).toEqual([
+    '提议者 1 在日志 orders 中放弃了它，它没有生效。',
+    'the queue is full',
+  ]);
+});
+
 test('the console holds what a member remembers, on its own clock, and nothing from before a restart', () => {
   const wire = stepsOf([1, 2, 3, 4].map((ms): Draft => [ms, L1, 'applied', { first: ms, count: 1 }])).map((step) => ({
     event: writeTraceEvent(step),

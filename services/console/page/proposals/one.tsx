@@ -4,7 +4,8 @@ import type { Proposal, Which } from '../../api/proposals.ts';
 import { linkTo, useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await, Card, Scroll } from '../parts/card.tsx';
-import { MemberName, Shape } from '../parts/state.tsx';
+import { Quote } from '../parts/quote.tsx';
+import { MemberName, Says, Shape } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { clock, duration } from '../units.ts';
 import { Lanes } from './lanes.tsx';
@@ -45,7 +46,7 @@ export function OneProposal({ which }: { readonly which: Which }): VNode {
 
 function Story({ proposal }: { readonly proposal: Proposal }): VNode {
   const { params, set } = useAddress();
-  const { row, sentence, caveats, steps, lanes } = proposal;
+  const { row, sentence, quote, troubles = [], caveats, steps, lanes } = proposal;
   const wanted = Number(params['step']) - 1;
   const step = steps[wanted];
   const current = step === undefined ? undefined : wanted;
@@ -65,9 +66,14 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
     <>
       <div class={`card proposals-verdict ${row.health}`}>
         <p class="proposals-sentence">
-          <Shape health={row.health} /> {said(sentence)}
+          <Shape health={row.health} /> {said(sentence)} <Quote>{quote}</Quote>
         </p>
         <Facts proposal={proposal} />
+        {troubles.map((trouble) => (
+          <p key={trouble.text.en}>
+            <Says told={trouble} />
+          </p>
+        ))}
         {caveats.map((caveat) => (
           <p key={caveat.en} class="hint">
             {said(caveat)}

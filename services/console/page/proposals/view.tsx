@@ -7,7 +7,8 @@ import { linkTo, useAddress } from '../address.ts';
 import type { Params } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
-import { Shape, State } from '../parts/state.tsx';
+import { Quote } from '../parts/quote.tsx';
+import { Says, Shape, State } from '../parts/state.tsx';
 import { useFeed, useKept } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { revisionIn } from '../store/place.ts';
@@ -63,8 +64,8 @@ function AllProposals(): VNode {
         {({ featured, empty, notices, troubles, ...list }) => (
           <div class="stack" aria-busy={value === undefined}>
             {troubles.map((trouble) => (
-              <p key={trouble.en} class="card">
-                <Shape health="warn" /> {said(trouble)}
+              <p key={trouble.text.en} class="card">
+                <Says told={trouble} />
               </p>
             ))}
             {featured !== undefined && <Featured newest={featured} query={kept?.query} />}
@@ -87,7 +88,7 @@ interface Queried {
 function Featured({ newest, query }: { readonly newest: Proposal } & Queried): VNode {
   const { params } = useAddress();
   const { shown: proposal, handlers } = useHeld(newest, query);
-  const { row, sentence } = proposal;
+  const { row, sentence, quote } = proposal;
   return (
     <section class="card" aria-label={t('One proposal, step by step', '一个提案的每一步')}>
       <div class="proposals-featured">
@@ -98,7 +99,7 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
               <FirstWrite writes={row.writes} /> ·{' '}
             </>
           )}
-          {said(sentence)}
+          {said(sentence)} <Quote>{quote}</Quote>
         </p>
         <a href={linkTo('proposals', { ...params, proposal: row.key })} {...handlers}>
           {t('Details', '详情')}
@@ -277,12 +278,12 @@ function Notices({ notices }: { readonly notices: readonly Notice[] }): VNode {
     <Card title={t('Leaders, pauses, rejects and collisions', '领导者、停顿、拒绝与冲突')}>
       {notices.length === 0 && <p class="muted">{t('None so far.', '暂时没有。')}</p>}
       <ol class="proposals-notices">
-        {notices.map(({ key, atMs, health, told, times }) => (
+        {notices.map(({ key, atMs, health, told, quote, times }) => (
           <li key={key}>
             <span class="muted">{clock(atMs)}</span>
             <Shape health={health} />
             <span>
-              {said(told)}
+              {said(told)} <Quote>{quote}</Quote>
               {times > 1 && <span class="muted">{` × ${count(times)}`}</span>}
             </span>
           </li>

@@ -40,7 +40,7 @@ export async function pageOf(source: Source, names: Names, which: Which): Promis
   source.keep([...story.steps, ...story.promises()].filter(({ kind }) => kind !== 'proposed'));
   const named = await names.of([story], () => ({ revision, limit: CHANGES_MAX }));
   const proposal = proposalOf(story, named.get(story), look.members);
-  return { ...proposal, caveats: [...proposal.caveats, ...names.troubles.values()] };
+  return { ...proposal, troubles: [...names.troubles.values()] };
 }
 
 function goneOf(which: Which, log?: string): Text {
@@ -154,12 +154,13 @@ function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs:
     return notice === undefined ? [] : [{ ...notice, atMs: step.wallMs }];
   });
   const all = [...told, ...remarks.map((remark) => ({ ...remark, health: 'unknown' as const }))];
+  const wordsOf = ({ told, quote = '' }: Pick<Notice, 'told' | 'quote'>): string => told.en + quote;
   const notices: (Notice & { times: number })[] = [];
   for (const notice of all.filter(({ atMs }) => atMs <= untilMs).sort((a, b) => a.atMs - b.atMs)) {
     const same = notices
       .slice(-8)
-      .find((each) => each.told.en === notice.told.en && notice.atMs - each.atMs < REPEAT_MS);
-    if (same === undefined) notices.push({ ...notice, key: `${notice.atMs} ${notice.told.en}`, times: 1 });
+      .find((each) => wordsOf(each) === wordsOf(notice) && notice.atMs - each.atMs < REPEAT_MS);
+    if (same === undefined) notices.push({ ...notice, key: `${notice.atMs} ${wordsOf(notice)}`, times: 1 });
     else same.times++;
   }
   return notices.slice(-NOTICES_MAX).reverse();

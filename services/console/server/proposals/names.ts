@@ -12,19 +12,19 @@ import { formatProposalId, parseProposalId } from '../../../../shared/client/pro
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
-import { quoted, sentence, text } from '../../../../shared/ops/language.ts';
+import { quoted, text } from '../../../../shared/ops/language.ts';
 import { ask, untilInterrupted } from '../../../../shared/ops/reach.ts';
 import { listedBy } from '../../../../shared/ops/store/served.ts';
 import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Row } from '../../api/proposals.ts';
-import type { Text } from '../../api/protocol.ts';
+import type { Text, Told } from '../../api/protocol.ts';
 import type { Setting } from '../route.ts';
 import { keyBytes, keyText } from '../store/bytes.ts';
 import { Stores, explained } from '../store/stores.ts';
 import type { Story } from './stories.ts';
-import { placeOf, valueText } from './words.ts';
+import { beforeQuote, placeOf, valueText } from './words.ts';
 
 /** Limit for the changes of one request, and for the matches and values that are kept. */
 export const CHANGES_MAX = 1_000;
@@ -48,7 +48,7 @@ type Revisions = NonNullable<Story['revisions']>;
 
 export class Names {
   /** By log: why its store gave no answer the last time. */
-  readonly troubles = new Map<string, Text>();
+  readonly troubles = new Map<string, Told>();
   readonly #setting: Setting;
   readonly #signal: AbortSignal;
   readonly #stores = new Map<string, Promise<{ name: string; client: StoreClient }>>();
@@ -143,11 +143,12 @@ export class Names {
       return { ...answer, store: store.name };
     } catch (error) {
       if (this.#stores.get(log) !== opened) return undefined;
-      const [place, why] = [placeOf(log), quoted(messageOf(explained(error)))];
-      this.troubles.set(
-        log,
-        sentence(`the keys of ${place.en} cannot be named: ${why}`, `无法列出${place.zh}的键：${why}`),
-      );
+      const { en, zh } = placeOf(log);
+      this.troubles.set(log, {
+        health: 'warn',
+        text: beforeQuote(`the keys of ${en} cannot be named`, `无法列出${zh}的键`),
+        quote: quoted(messageOf(explained(error))),
+      });
       this.#drop(log);
       return undefined;
     }

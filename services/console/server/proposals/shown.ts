@@ -126,6 +126,7 @@ export function proposalOf(
   return {
     row: rowOf(story, named, role),
     sentence: sentenceOf(story, members.filter((member) => isOf(member, 'acceptor')).length),
+    quote: story.steps.find(({ word }) => word === 'refused')?.why,
     caveats: [...(isPartial(story) ? [partial] : []), ...promisesOf(story)],
     lanes,
     steps: marks.map((mark, at) => drawn(mark, marks.slice(0, at), lanes)),
@@ -224,10 +225,7 @@ function sentenceOf(story: Story, acceptors: number): Text {
     story.outcome === 'refused'
       ? text('and it had no effect', '它没有生效')
       : text('but it may still be chosen', '但它仍可能被选定');
-  return sentence(
-    `${who.en} gave it up in ${log.en}, ${effect.en}: ${step.why}`,
-    `${who.zh}在${log.zh}中放弃了它，${effect.zh}：${step.why}`,
-  );
+  return sentence(`${who.en} gave it up in ${log.en}, ${effect.en}`, `${who.zh}在${log.zh}中放弃了它，${effect.zh}`);
 }
 
 function chosenSentence(story: Story, acceptors: number): Text {

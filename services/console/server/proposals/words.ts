@@ -4,6 +4,7 @@ import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/
 import { showName } from '../../../../shared/ops/text.ts';
 import { deedOf } from '../../../../shared/ops/trace/words.ts';
 import { ROLES_ZH, sentence, text } from '../../../../shared/ops/language.ts';
+import type { Notice } from '../../api/proposals.ts';
 import type { Health, Role, Text } from '../../api/protocol.ts';
 import { PREVIEW_BYTES, keyText } from '../store/bytes.ts';
 
@@ -43,20 +44,30 @@ export function valueText(value: Uint8Array): Text {
   return text(`“${keyText(value.subarray(0, PREVIEW_BYTES))}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
 }
 
+/** A sentence that a quote follows. The Chinese page has a button in its place. */
+export function beforeQuote(en: string, zh: string): Text {
+  const whole = sentence(en, zh);
+  return text(whole.en.replace(/\.$/, ':'), whole.zh);
+}
+
+type News = Pick<Notice, 'health' | 'told' | 'quote'>;
+
 /** For an event that people want to hear of, whatever proposal it belongs to. */
-export function noticeOf(event: Traced): { health: Health; told: Text } | undefined {
-  const say = (health: Health, words: (log: Text) => Text): { health: Health; told: Text } => {
+export function noticeOf(event: Traced): News | undefined {
+  const say = (health: Health, words: (log: Text) => Text, quote?: string): News => {
     const [who, { en, zh }] = [memberNameOf(event.member), words(placeOf(event.log))];
-    return { health, told: sentence(`${who.en} ${en}`, `${who.zh}${zh}`) };
+    return { health, told: (quote ? beforeQuote : sentence)(`${who.en} ${en}`, `${who.zh}${zh}`), quote };
   };
   const { why, word } = event;
   switch (event.kind) {
     case 'campaign':
-      return say('unknown', (log) => text(`campaigns for ${log.en}: ${why}`, `竞选${log.zh}的领导者：${why}`));
+      return say('unknown', (log) => text(`campaigns for ${log.en}`, `竞选${log.zh}的领导者`), why);
     case 'leader':
       if (word === 'taken') return say('good', (log) => text(`leads ${log.en} now`, `现在领导${log.zh}`));
-      return say(word === 'lost' ? 'warn' : 'unknown', (log) =>
-        text(`no longer leads ${log.en}: ${why}`, `不再领导${log.zh}：${why}`),
+      return say(
+        word === 'lost' ? 'warn' : 'unknown',
+        (log) => text(`no longer leads ${log.en}`, `不再领导${log.zh}`),
+        why,
       );
     case 'rejected': {
       const { en, zh } = deedOf('reject', event);
@@ -68,9 +79,7 @@ export function noticeOf(event: Traced): { health: Health; told: Text } | undefi
       );
     case 'quorum':
       if (word === 'reached') return undefined;
-      return say('warn', (log) =>
-        text(`gets no quorum for ${log.en}: ${word}`, `在${log.zh}中未得到法定人数：${word}`),
-      );
+      return say('warn', (log) => text(`gets no quorum for ${log.en}`, `在${log.zh}中未得到法定人数`), word);
     case 'pause':
       return say('warn', () => text(`stood still for ${why}`, `停顿了 ${why}`));
     default:
