@@ -10,7 +10,7 @@ function der(kind: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
 
 const [INTEGER, BITS, BYTES, ID, TEXT, TIME, LIST, SET] = [2, 3, 4, 6, 12, 24, 0x30, 0x31];
 
-/** An extended key usage with an id of 701 bytes. Node 20 ends with SIGSEGV when `getPeerCertificate` meets it. */
+/** An extended key usage with an id of 701 bytes. OpenSSL cannot write so long an id as text. */
 export const ODD_USAGE = der(
   LIST,
   der(ID, '\x55\x1d\x25'),

@@ -9,7 +9,7 @@ import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { isShortage } from '../../base/disk.ts';
-import { canSignInTls13, countDamaged, endOfChain, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
+import { canSignInTls13, countDamaged, endOfChain, isValidNow, leadsToRoot } from './chain.ts';
 import { serialsInCrl } from './crl.ts';
 import { callerContext, shakeHands } from './handshake.ts';
 import type { Secure } from './handshake.ts';
@@ -371,10 +371,6 @@ function requireFitForTls(cert: Buffer, x509: X509Certificate, file: string): vo
   if (!canSignInTls13(x509))
     throw refusal(
       `TLS 1.3 cannot use the key of the certificate in ${file}: issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
-    );
-  if (hasHugeUsages(cert))
-    throw refusal(
-      `a certificate in ${file} has extended key usages of 512 bytes or more, which can end Node 20: issue one with only the usages that it needs`,
     );
   try {
     createSecureContext({ cert });

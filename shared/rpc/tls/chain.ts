@@ -7,8 +7,6 @@ export const SOON_DAYS = 14;
 
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
 const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
-/** In DER: the id of the extended key usages, perhaps `critical`, and a value of 512 bytes or more. */
-const HUGE_USAGES = /0603551d25(?:0101..)?04(?:82(?!0[01])|83)/;
 const SIGNING_KEYS = new Set(['rsa', 'rsa-pss', 'ed25519', 'ed448', 'prime256v1', 'secp384r1', 'secp521r1']);
 
 /** The certificates in a file that can be read. Only PEM counts: `X509Certificate` also reads DER, which TLS ignores. */
@@ -48,11 +46,6 @@ export function countDamaged(file: Buffer): number {
 export function canSignInTls13({ publicKey }: X509Certificate): boolean {
   const { asymmetricKeyType: type = '', asymmetricKeyDetails: details } = publicKey;
   return SIGNING_KEYS.has(type === 'ec' ? (details?.namedCurve ?? '') : type);
-}
-
-/** Node 20 ends the process when it converts a usage with a very long id, also for `keyUsage`. So this looks at the bytes. */
-export function hasHugeUsages(file: Buffer): boolean {
-  return certificatesInPem(file).some(({ raw }) => HUGE_USAGES.test(raw.toString('hex')));
 }
 
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {

@@ -1,7 +1,7 @@
 /** The handshake of a caller. */
 import type { Socket } from 'node:net';
-import { connect, createSecureContext, TLSSocket } from 'node:tls';
-import type { ConnectionOptions, DetailedPeerCertificate, SecureContext, SecureContextOptions } from 'node:tls';
+import { connect, createSecureContext } from 'node:tls';
+import type { ConnectionOptions, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 
 /** Makes a connection with TLS of an open one. Rejects if the other side is not the right one. */
 export type Secure = (socket: Socket, servername: string) => Promise<TLSSocket>;
@@ -24,8 +24,6 @@ export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<
       secureContext: options.secureContext ?? callerContext(options),
       rejectUnauthorized: true,
     });
-    // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. It gets only the first, which was verified.
-    secured.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(secured) as DetailedPeerCertificate;
     secured.on('error', reject).once('secureConnect', () => {
       resolve(secured);
     });

@@ -243,8 +243,8 @@ export function knownBy(socket: TLSSocket, read: (certificate: PeerCertificate) 
 }
 
 /**
- * Node must not convert what an unauthenticated client sent: in Node 20, `getPeerCertificate` ends the process on some certificates, and in 20 and 24
- * `getPeerX509Certificate` never frees the rest of the chain. So the result of the check answers where it can.
+ * `getPeerX509Certificate` never frees the rest of the chain, which an unauthenticated client chooses. So the result of
+ * the check answers where it can.
  */
 function hasCertificate(socket: TLSSocket): boolean {
   // Without a certificate, only a resumed session would count as authorized, and none is resumed (`FULL_HANDSHAKES`).

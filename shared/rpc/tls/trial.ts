@@ -1,7 +1,7 @@
 /** A handshake of this process with itself, in memory. Node has no other way to learn all that TLS will object to in a certificate. */
 import { Duplex } from 'node:stream';
 import { connect, createServer } from 'node:tls';
-import type { DetailedPeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
 import { CERTIFICATES_BYTES_MAX } from '../server/handshakes.ts';
 
@@ -64,8 +64,6 @@ async function shakeHands(tls: SecureContextOptions): Promise<Outcome> {
       const options = { ...tls, rejectUnauthorized: false };
       const server = createServer({ ...options, requestCert: true }).on('tlsClientError', reject);
       const client = connect({ ...options, socket: near, checkServerIdentity: () => undefined }).on('error', reject);
-      // Node calls this for `checkServerIdentity`, and in Node 20 it ends the process on some certificates.
-      client.getPeerCertificate = () => ({}) as DetailedPeerCertificate;
       // In TLS 1.3, the server is the last to finish.
       server.on('secureConnection', (socket) => {
         resolve({ ofClient: objectionOf(client), ofServer: objectionOf(socket), bytes });

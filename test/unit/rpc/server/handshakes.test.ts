@@ -82,7 +82,7 @@ test.each([
   expect(await isHeard(open(hello(fittingBytes)))).toBe(true);
 });
 
-test('a caller does not convert a certificate that a server has added to its chain, which would end Node 20', async () => {
+test('a caller survives an odd certificate that a server has added to its chain', async () => {
   const server = createServer({ ...tls, cert: own.cert + makeCertificate(ODD_USAGE).cert }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const socket = connectPlain((server.address() as AddressInfo).port, '127.0.0.1');
@@ -91,11 +91,8 @@ test('a caller does not convert a certificate that a server has added to its cha
     () => server.close(),
   );
   await once(socket, 'connect');
-  let hasIssuer: boolean | undefined;
-  const checkServerIdentity = (_host: string, shown: object): undefined =>
-    void (hasIssuer = 'issuerCertificate' in shown);
-  await shakeHands(socket, { ca: own.cert, checkServerIdentity });
-  expect(hasIssuer).toBe(false);
+  const secured = await shakeHands(socket, { ca: own.cert, servername: 'localhost' });
+  expect(secured.authorized).toBe(true);
 });
 
 test('the limit for certificates holds at the port for pages', async () => {

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Server, TLSSocket, createServer } from 'node:tls';
+import { Server, createServer } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
 import { Client } from '@grpc/grpc-js';
 import { afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
@@ -428,20 +428,13 @@ test.each(['pkcs8', 'sec1'] as const)(
   },
 );
 
-test('a usage on which Node 20 ends the process is refused, wherever it is in the chain', async () => {
+test('a usage with a very long id ends no process: it is refused in the certificate, and harmless behind it', async () => {
+  const member = open();
   const odd = changed(second!, authority, [Extension.fromBER(new Uint8Array(ODD_USAGE))]);
-  for (const before of ['', second!.certificate]) {
-    writePair(first!);
-    const member = open();
-    writePair({ ...odd, certificate: before + odd.certificate });
-    expect(await news(member)).toEqual([expect.stringContaining('can end Node 20')]);
-  }
-});
-
-test('the trial handshake lets Node convert no certificate, which can end Node 20', async () => {
-  const [member, convert] = [open(), jest.spyOn(TLSSocket.prototype, 'getPeerCertificate')];
-  writePair(second!);
-  expect([await news(member), convert.mock.calls.length]).toEqual([['renewed'], 0]);
+  writePair(odd);
+  expect(await news(member)).toEqual([expect.stringContaining('INVALID_PURPOSE')]);
+  writePair({ ...odd, certificate: second!.certificate + odd.certificate });
+  expect(await news(member)).toEqual(['renewed']);
 });
 
 test('a trial handshake that does not end is given up, and tried again', async () => {

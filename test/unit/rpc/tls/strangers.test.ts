@@ -1,5 +1,5 @@
 /**
- * Goal: Node never converts a certificate that no authority has signed, because that can end the process or lose memory. Method: a server
+ * Goal: Node never converts a certificate that no authority has signed, because that can lose memory. Method: a server
  * with the options of a member, and real handshakes on loopback.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
@@ -62,8 +62,6 @@ async function visit(callers: readonly ConnectionOptions[], settings: Partial<Tl
     const ticket = session === undefined ? (once(client, 'session') as Promise<[Buffer]>) : [session];
     const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
     const spies = [jest.spyOn(socket, 'getPeerCertificate'), jest.spyOn(socket, 'getPeerX509Certificate')];
-    // So that a failure is one of this test, and not the end of all.
-    if (!socket.authorized) jest.spyOn(socket, 'getPeerCertificate').mockReturnValue({ ca: false } as never);
     expect(socket.isSessionReused()).toBe(false);
     const verdict = pages.whyNot(socket) ?? 'known';
     seen.push({ verdict, isConverted: spies.some(({ mock }) => mock.calls.length > 0) });
