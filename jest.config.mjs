@@ -15,7 +15,7 @@ export default {
     '^.+\\.ts$': [
       '@swc/jest',
       {
-        jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
+        jsc: { target: 'esnext', parser: { syntax: 'typescript' } },
         module: { type: 'es6' },
         // Beside the code: inline, every test file would parse and keep the maps of all that it imports.
         sourceMaps: true,

@@ -3,7 +3,6 @@
  * - Time never decides a test. `testTimeout` of jest.config.mjs ends one that hangs; a file may ask for more time, not for less.
  * - The shell does not decide one either: its umask, its proxies, its colours and its settings for a real cluster do not count.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 
@@ -31,17 +30,6 @@ const FAST_GLOBALS = `const {
   Reflect, RegExp, Set, String, Symbol, Uint8Array, Uint16Array, Uint32Array, WeakMap, WeakSet, globalThis,
 } = this;`;
 
-/**
- * Jest makes an AsyncLocalStorage for each file and never disables it. Node 20 visits all that are enabled for every promise, so
- * each file would slow down those after it. They are noted here, and disabled when their file ends.
- */
-const storages = new Set();
-const run = AsyncLocalStorage.prototype.run;
-AsyncLocalStorage.prototype.run = function (...args) {
-  storages.add(this);
-  return run.apply(this, args);
-};
-
 export default class Environment extends TestEnvironment {
   #timeoutMs;
 
@@ -63,11 +51,5 @@ export default class Environment extends TestEnvironment {
     };
     patient(state.rootDescribeBlock);
     state.testTimeout = Math.max(state.testTimeout, this.#timeoutMs);
-  }
-
-  async teardown() {
-    await super.teardown();
-    for (const storage of storages) storage.disable();
-    storages.clear();
   }
 }

@@ -41,7 +41,7 @@ export function inodeOf(path: string): string | undefined {
   return found === undefined ? undefined : `${found.dev}:${found.ino}`;
 }
 
-/** Removes a file if it is there. In Node 20, `rmSync` reports ENOTDIR for a file that may not be removed. */
+/** Removes a file if it is there. `rmSync` would lose the code of some errors, such as EROFS. */
 export function removeFile(path: string): void {
   try {
     unlinkSync(path);

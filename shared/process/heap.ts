@@ -73,7 +73,7 @@ function describe(bytes: number, limit: number): string {
 
 /**
  * Bytes for old objects, by `--max-old-space-size`. Without that flag, V8's own limit, which includes the space for young objects: for a
- * flag of 320 MiB, Node 24 can report 512.
+ * flag of 320 MiB, Node can report 416.
  */
 export function heapLimit(flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv]): number {
   const given = [...flags.join(' ').matchAll(/--max[-_]old[-_]space[-_]size=([1-9]\d*)/g)].at(-1)?.[1];

@@ -42,10 +42,7 @@ export interface LifecycleOptions {
 /** A signal that comes this soon after the first is its echo: a terminal and npm both pass Ctrl-C on. */
 const SAME_SIGNAL_MS = 500;
 
-/**
- * Node's pool for small buffers, as in Node 20. One small buffer of a waiting call keeps a whole pool alive, and Node
- * 24 makes it 64 KiB.
- */
+/** Node's pool for small buffers, by default 64 KiB. One small buffer of a waiting call keeps a whole pool alive. */
 const POOL_BYTES = 8 * 1024;
 
 interface Step {

@@ -126,7 +126,7 @@ function guardSession(session: ClientHttp2Session): void {
 
 /**
  * Keeps the native part of a connected session until its streams are freed. Node frees them a tick after they end, and aborts the process if
- * it collects the session before that while one still holds headers, as after an invalid header. Seen in Node 20 and 24.
+ * it collects the session before that while one still holds headers, as after an invalid header.
  */
 function outliveStreams(session: ClientHttp2Session): void {
   const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'kHandle');

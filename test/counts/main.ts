@@ -1,11 +1,12 @@
 /** Prints the counts of one cluster as JSON. Arguments: acceptors, learners, and `planted` for the slowdowns of `planted.ts`. */
-import { register } from 'node:module';
+import { registerHooks } from 'node:module';
 import { replaceNetwork } from './network.ts';
+import { load } from './planted.ts';
 import { becomeVirtual, drive } from './time.ts';
 import { countWork } from './work.ts';
 
 const [acceptors, learners, planted] = process.argv.slice(2);
-if (planted === 'planted') register('./planted.js', import.meta.url);
+if (planted === 'planted') registerHooks({ load });
 const takeWork = await countWork();
 becomeVirtual();
 replaceNetwork();

@@ -1,5 +1,5 @@
 /** A hook for Node's loader that plants slowdowns: loops that change no message and no answer. */
-import type { LoadHook } from 'node:module';
+import type { LoadHookSync } from 'node:module';
 
 /** By a declaration of its module: the functions that begin with such a loop. */
 const PLANTED: Readonly<Record<string, readonly string[]>> = {
@@ -9,8 +9,8 @@ const PLANTED: Readonly<Record<string, readonly string[]>> = {
 };
 const ROUNDS = 100;
 
-export const load: LoadHook = async (url, context, next) => {
-  const loaded = await next(url, context);
+export const load: LoadHookSync = (url, context, next) => {
+  const loaded = next(url, context);
   if (loaded.format !== 'module') return loaded;
   let source = Buffer.from(loaded.source as Uint8Array).toString();
   const functions = Object.entries(PLANTED).find(([declaration]) => source.includes(declaration))?.[1] ?? [];

@@ -28,7 +28,7 @@ function planted(path: string, [right, wrong]: Edit): string {
 
 async function load(protocol: Protocol, edit: Edit = ['', '']): Promise<Program> {
   const { code } = transformSync(planted(`typescript/${protocol}.ts`, edit), {
-    jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
+    jsc: { target: 'esnext', parser: { syntax: 'typescript' } },
   });
   return (await import(`data:text/javascript,${encodeURIComponent(code)}`)) as Program;
 }

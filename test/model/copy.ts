@@ -36,7 +36,7 @@ function transpileOnce(text: string): string {
 function transpile(text: string): string {
   return ts.transpileModule(text, {
     compilerOptions: {
-      target: ts.ScriptTarget.ES2022,
+      target: ts.ScriptTarget.ES2025,
       module: ts.ModuleKind.ESNext,
       rewriteRelativeImportExtensions: true,
       verbatimModuleSyntax: true,

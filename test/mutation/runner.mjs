@@ -4,7 +4,6 @@
  * milliseconds, where a new run of jest for each mutant takes seconds. The engine and `expect` are those of jest.
  */
 import { readdirSync } from 'node:fs';
-import { register } from 'node:module';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { PluginKind, commonTokens, declareClassPlugin, tokens } from '@stryker-mutator/api/plugin';
@@ -74,7 +73,7 @@ export class UnitRunner {
   }
 
   async init() {
-    register('./hooks.mjs', import.meta.url);
+    await import('./hooks.mjs');
     process.on('unhandledRejection', (error) => this.#stray.push(error));
     process.on('uncaughtException', (error) => this.#stray.push(error));
     addEventHandler((event) => this.#on(event));

@@ -219,7 +219,7 @@ export abstract class SimNode {
   }
 }
 
-/** A clock's rate between 1 / `drift` and `drift`, for a chance between 0 and 1. Not with `**`, which Node 20 and 24 round differently. */
+/** A clock's rate between 1 / `drift` and `drift`, for a chance between 0 and 1. Not with `**`, which versions of Node round differently. */
 export function rateOf(drift: number, chance: number): number {
   return Math.exp(Math.log(drift) * (chance * 2 - 1));
 }

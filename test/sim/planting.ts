@@ -123,7 +123,7 @@ function write(folder: string, sources: Sources): void {
 function transpile(text: string): string {
   return ts.transpileModule(text, {
     compilerOptions: {
-      target: ts.ScriptTarget.ES2022,
+      target: ts.ScriptTarget.ES2025,
       module: ts.ModuleKind.ESNext,
       rewriteRelativeImportExtensions: true,
       verbatimModuleSyntax: true,

@@ -1,5 +1,5 @@
 /**
- * Metrics of one process. The only file that knows prom-client, which has a successor that needs a newer Node.
+ * Metrics of one process. The only file that knows prom-client.
  *
  * Every series exists from the start, at zero, for all label values that are given: a rate over a series that appears
  * with its first event would miss that event. Labels have few values, never a key, a slot or a log's name.

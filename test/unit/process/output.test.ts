@@ -222,7 +222,7 @@ test('a file has all lines of both streams and of the console, once and in order
   const folder = mkdtempSync(join(tmpdir(), 'synod-output-'));
   writeFileSync(join(folder, 'role.mjs'), script);
   const log = openSync(join(folder, 'log'), 'a');
-  const args = ['--no-warnings', '--import', urlOf('../replica/typescript.mjs'), join(folder, 'role.mjs')];
+  const args = ['--import', urlOf('../replica/typescript.mjs'), join(folder, 'role.mjs')];
   const { status } = spawnSync(process.execPath, args, { stdio: ['ignore', log, log] });
   closeSync(log);
   const read = readFileSync(join(folder, 'log'), 'utf8');
@@ -244,7 +244,7 @@ test('what the console prints to a pipe that nobody reads is dropped, not kept',
     for (let i = 0; i < 200; i++) console.log('x'.repeat(100_000));
     process.exit(process.stdout.writableLength === 0 && linesDropped() > 0 ? 0 : 1);
   `;
-  const loader = ['--no-warnings', '--import', urlOf('../replica/typescript.mjs')];
+  const loader = ['--import', urlOf('../replica/typescript.mjs')];
   const child = spawn(process.execPath, [...loader, '--input-type=module', '-e', script]);
   expect(await new Promise((resolve) => child.once('exit', resolve))).toBe(0);
 });
@@ -258,7 +258,7 @@ test('a start survives a standard error that cannot be written, and does not end
       await new Promise(() => undefined);
     });
   `;
-  const args = ['--no-warnings', '--import', urlOf('../replica/typescript.mjs'), '--input-type=module', '-e', script];
+  const args = ['--import', urlOf('../replica/typescript.mjs'), '--input-type=module', '-e', script];
   const child = spawn(process.execPath, args);
   let said = '';
   child.stdout.on('data', (text: Buffer) => (said += text.toString()));
@@ -275,7 +275,7 @@ test.each([
     const { runMain } = await import(${JSON.stringify(urlOf('../../../shared/host/main.ts'))});
     runMain(() => Promise.reject(Object.assign(new Error('no'), { code: '${code}' })));
   `;
-  const loader = ['--no-warnings', '--import', urlOf('../replica/typescript.mjs')];
+  const loader = ['--import', urlOf('../replica/typescript.mjs')];
   const child = spawn(process.execPath, [...loader, '--input-type=module', '-e', script]);
   let said = '';
   child.stderr.on('data', (part: Buffer) => (said += part.toString()));
