@@ -105,4 +105,4 @@ function main(): void {
   process.stdout.write(`The links of ${pages.length} pages are current; ${stale.length} had to be written.\n`);
 }
 
-if (process.argv[1]?.endsWith('links.js') === true) main();
+if (import.meta.main) main();

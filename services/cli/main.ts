@@ -1,6 +1,5 @@
 /** `synodctl`. */
 import { isatty } from 'node:tty';
-import { fileURLToPath } from 'node:url';
 import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
 import { APART, asChild, asParent } from './apart.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
@@ -75,7 +74,7 @@ function leave(code: number): never {
 
 const io: Io = {
   ...processIo(abort.signal),
-  ...(isChild ? asChild() : asParent(fileURLToPath(import.meta.url), args, abort.signal)),
+  ...(isChild ? asChild() : asParent(import.meta.filename, args, abort.signal)),
   undoing: () => {
     undoing++;
     return () => undoing--;

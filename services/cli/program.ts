@@ -652,8 +652,6 @@ function groupItems<T extends Command | Option>(
   headingOf: (item: T) => string,
 ): Map<string, T[]> {
   const common = visible.filter((item) => item instanceof Option && COMMON.has(item.name()));
-  const groups = new Map<string, T[]>();
-  for (const item of visible.filter((each) => !common.includes(each)))
-    groups.set(headingOf(item), [...(groups.get(headingOf(item)) ?? []), item]);
-  return groups.set('Common options:', common);
+  const others = visible.filter((each) => !common.includes(each));
+  return Map.groupBy(others, headingOf).set('Common options:', common);
 }

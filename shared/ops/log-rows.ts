@@ -39,11 +39,7 @@ interface Seen {
 /** One row a log, in the order of their names. */
 export function logRows(members: readonly Member[]): LogRow[] {
   const seen = new Map<string, Seen>();
-  const at = (log: string): Seen => {
-    const found = seen.get(log) ?? { acceptors: [], proposers: [], learners: [] };
-    seen.set(log, found);
-    return found;
-  };
+  const at = (log: string): Seen => seen.getOrInsert(log, { acceptors: [], proposers: [], learners: [] });
   for (const { id, said } of members) {
     if (typeof said === 'string') continue;
     if (said.role === 'acceptor') for (const log of said.logs) at(log.log).acceptors.push({ id, log });
@@ -120,8 +116,7 @@ function stops(
   members: readonly { readonly id: number; readonly log: { readonly stopped: string } }[],
 ): string[] {
   const by = new Map<string, string[]>();
-  for (const { id, log } of members)
-    if (log.stopped !== '') by.set(log.stopped, [...(by.get(log.stopped) ?? []), String(id)]);
+  for (const { id, log } of members) if (log.stopped !== '') by.getOrInsert(log.stopped, []).push(String(id));
   return [...by].map(([reason, ids]) => `STOPPED at ${role} ${ids.join(' and ')}: ${reason}`);
 }
 

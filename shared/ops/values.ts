@@ -75,9 +75,7 @@ export function textAt(bytes: Uint8Array, place: string): string {
 
 /** The lines of the file of `--file`, as `linesOf` has them. */
 export async function linesOfFile(path: string): Promise<Uint8Array[]> {
-  const lines: Uint8Array[] = [];
-  for await (const line of linesOf([await bytesOfFile(path)], showName(path))) lines.push(line);
-  return lines;
+  return Array.fromAsync(linesOf([await bytesOfFile(path)], showName(path)));
 }
 
 type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;

@@ -120,5 +120,5 @@ function boundOf(key: Uint8Array): Uint8Array {
 export function describeKey(key: Uint8Array): string {
   const text = decodeText(key);
   if (/^[\x20-\x7e]+$/.test(text)) return JSON.stringify(text);
-  return `0x${[...key].map((byte) => byte.toString(16).padStart(2, '0')).join('')}`;
+  return `0x${key.toHex()}`;
 }

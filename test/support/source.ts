@@ -1,10 +1,9 @@
 /** The files of this repository as they are on disk, for tests about the source itself. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 
-export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), '..', '..');
+export const ROOT = resolve(import.meta.dirname, '..', '..');
 
 /** Folders that hold nothing that was written by hand. */
 const SKIPPED = new Set(['node_modules', 'dist', 'data', 'coverage', 'results', '.git', 'gen', 'gen-store']);

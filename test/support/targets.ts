@@ -4,9 +4,7 @@ import { expect, test } from '@jest/globals';
 import type { Target } from '../../shared/backup/target.ts';
 
 export async function bytesOf(content: AsyncIterable<Uint8Array>): Promise<Buffer> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of content) pieces.push(piece);
-  return Buffer.concat(pieces);
+  return Buffer.concat(await Array.fromAsync(content));
 }
 
 /** Jest compares large buffers very slowly. */

@@ -41,9 +41,7 @@ export class ListedAcceptors {
 
   /** Whether the same start of the same disk answers at the address of `peer`, in this configuration. Never rejects. */
   async confirm(told: Introduction, peer: Member, configuration: Named): Promise<boolean> {
-    const all = this.#listed.get(peer) ?? new Map<string, Listed>();
-    const listed = all.get(configuration.id) ?? { doubted: 0 };
-    this.#listed.set(peer, all.set(configuration.id, listed));
+    const listed = this.#listed.getOrInsert(peer, new Map()).getOrInsert(configuration.id, { doubted: 0 });
     listed.asking ??= this.#call(peer, listed, configuration).finally(() => (listed.asking = undefined));
     const isInTime = await within(this.#host.clock, WAIT_MS, listed.asking);
     const { said, trouble } = listed;

@@ -55,9 +55,7 @@ export function historyRows(remembered: readonly Remembered[]): HistoryRow[] {
     for (const record of [...records].reverse()) {
       const { client, session, sequence, log, kind } = record;
       const key = JSON.stringify([log, kind, Buffer.from(client).toString('hex'), session, sequence]);
-      const known = byId.get(key) ?? { record, sendings: [] };
-      known.sendings.push(sendingOf(proposer, record));
-      byId.set(key, known);
+      byId.getOrInsert(key, { record, sendings: [] }).sendings.push(sendingOf(proposer, record));
     }
   return bySlot([...byId.values()].map(({ record, sendings }) => rowOf(record, sendings)));
 }

@@ -303,8 +303,7 @@ function backupLines({ backup, findings }: Diagnosis): string[] {
 /** `quorums  majority: any 2 of 3`; where members were started with several, who has which. */
 function quorumLines(rows: readonly MemberRow[]): string[] {
   const who = new Map<string, string[]>();
-  for (const { quorum, role, id } of rows)
-    if (quorum !== null) who.set(quorum, [...(who.get(quorum) ?? []), `${role} ${id}`]);
+  for (const { quorum, role, id } of rows) if (quorum !== null) who.getOrInsert(quorum, []).push(`${role} ${id}`);
   if (who.size === 1) return [...who.keys()].map((quorum) => `quorums  ${quorum}`);
   return [...who].map(
     ([quorum, members]) => `quorums DIFFER, so that members refuse one another  ${quorum}: ${members.join(', ')}`,

@@ -161,8 +161,7 @@ class Mirror {
     await this.#catchUp(asked);
     await quiet;
     // Before the last revision is read: a lease that is missing here has lost its keys by then.
-    const leases: Recorded[] = [];
-    for await (const lease of leasesOf(source, await leaseIdsOf(source))) leases.push(lease);
+    const leases = await Array.fromAsync(leasesOf(source, await leaseIdsOf(source)));
     this.#users = await usersOf(source, context, this.#users);
     const { revision, keys: count } = await originOf(source);
     await this.#catchUp(revision);

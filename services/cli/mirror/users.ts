@@ -29,18 +29,15 @@ export async function versionOf(source: StoreClient): Promise<string | undefined
 export async function usersOf(source: StoreClient, { io, json }: StoreContext, known?: Users): Promise<Users> {
   const version = await versionOf(source);
   if (version !== undefined && version === known?.version) return known;
-  const records: Recorded[] = [];
   const { users } = await source.call(AuthService.userList, {}, { repeatable: true });
-  if (users.length === 0) {
-    for await (const record of rightsOf(source)) records.push(record);
-    return { auth: false, records, version };
-  }
+  if (users.length === 0) return { auth: false, records: await Array.fromAsync(rightsOf(source)), version };
   if (!json) io.out('reading users and passwords from a snapshot of the source');
   const folder = await mkdtemp(join(tmpdir(), 'synod-import-'));
   try {
     const file = join(folder, 'snapshot');
     await saveSnapshot(source, file, io.signal);
     return await withSnapshot(file, async (all) => {
+      const records: Recorded[] = [];
       let auth = false;
       for await (const record of all) {
         if (record.$case === 'key') break;

@@ -198,9 +198,7 @@ export class Salvage {
 
   #tracesOf(key: Uint8Array): Traces {
     const text = textOf(key);
-    const traces = this.#traces.get(text) ?? {};
-    this.#traces.set(text, traces);
-    return traces;
+    return this.#traces.getOrInsert(text, {});
   }
 
   #skip(kind: Skipped['kind'], name: string, why: string): void {

@@ -60,8 +60,7 @@ export async function givenValue(
   }
   if (file === undefined && !io.piped)
     throw new UsageError('give a VALUE, or --file F, or the value on standard input');
-  const parts: Uint8Array[] = [];
-  for await (const part of io.input) parts.push(Buffer.from(part));
+  const parts = await Array.fromAsync(io.input, (part) => Buffer.from(part));
   return valueIn(Buffer.concat(parts), formOf(form), 'standard input');
 }
 

@@ -138,8 +138,7 @@ export class Agreement {
   compare(learner: number, log: string, slot: number, mine: Uint8Array, theirs: Uint8Array): boolean {
     const isEqual = bytesEqual(mine, theirs);
     const divergence = this.#divergences.get(log);
-    const equal = this.#equal.get(learner) ?? new Map<string, Equal>();
-    this.#equal.set(learner, equal);
+    const equal = this.#equal.getOrInsert(learner, new Map<string, Equal>());
     if (!isEqual) {
       this.#mismatches++;
       equal.delete(log);
@@ -206,8 +205,7 @@ export class Agreement {
 
   /** Another learner has all slots of the log below `held` on disk. */
   holds(learner: number, log: string, held: number): void {
-    const all = this.#held.get(log) ?? new Map<number, number>();
-    this.#held.set(log, all.set(learner, held));
+    this.#held.getOrInsert(log, new Map()).set(learner, held);
   }
 
   /** Up to where another learner has the log on disk, as it last said; undefined if it has not. */
@@ -323,6 +321,6 @@ type Groups = ReadonlyMap<string, readonly (number | undefined)[]>;
 
 function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Groups {
   const groups = new Map<string, (number | undefined)[]>([[toHex(mine), [undefined]]]);
-  for (const [learner, digest] of theirs) groups.set(toHex(digest), [...(groups.get(toHex(digest)) ?? []), learner]);
+  for (const [learner, digest] of theirs) groups.getOrInsert(toHex(digest), []).push(learner);
   return groups;
 }

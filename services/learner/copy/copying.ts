@@ -190,8 +190,7 @@ export class Copying {
 
   #lacks(log: string, learner: number, copy: Copy, question: Question): void {
     if (copy.isUnconfirmed === true) return;
-    const lacking = this.#lacking.get(log) ?? new Map<number, Question>();
-    this.#lacking.set(log, lacking.set(learner, question));
+    this.#lacking.getOrInsert(log, new Map()).set(learner, question);
   }
 
   /** Whether none of these learners can give what is missing of a log: nobody has it any more. */

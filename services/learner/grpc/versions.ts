@@ -61,8 +61,7 @@ export class KeptVersions implements VersionRecords {
   }
 
   #set(learner: number, machine: string, version: number): void {
-    const machines = this.#versions.get(learner) ?? new Map<string, number>();
-    this.#versions.set(learner, machines.set(machine, version));
+    this.#versions.getOrInsert(learner, new Map()).set(machine, version);
   }
 
   #save(): void {

@@ -119,7 +119,7 @@ export class PeerLinks {
         const { hello, messages } = decodePeerFrame(frame);
         if (from === undefined) {
           from = this.#greet(hello, stream);
-          this.#inbound.set(from, (this.#inbound.get(from) ?? new Set<Stream<Buffer>>()).add(stream));
+          this.#inbound.getOrInsert(from, new Set()).add(stream);
           stream.send(welcome);
         }
         sender ??= hello;

@@ -24,7 +24,7 @@ export interface Place {
 type Votes = Map<string, Set<string>>;
 
 function addVote(votes: Votes, value: string, acceptor: string): void {
-  votes.set(value, (votes.get(value) ?? new Set()).add(acceptor));
+  votes.getOrInsert(value, new Set()).add(acceptor);
 }
 
 function votesAt(events: Events, place: Place): Votes {

@@ -107,9 +107,8 @@ function duplicates(members: readonly Member[]): Finding[] {
     const { place, id, said, standby } = member;
     const process = typeof said === 'string' || standby !== undefined ? undefined : processOf(said);
     if (process === undefined) continue;
-    const known = byId.get(`${place.role} ${id}`) ?? { who: whoOf(member), addresses: new Map<string, string>() };
+    const known = byId.getOrInsert(`${place.role} ${id}`, { who: whoOf(member), addresses: new Map<string, string>() });
     known.addresses.set(process, place.address);
-    byId.set(`${place.role} ${id}`, known);
   }
   return [...byId.values()]
     .filter(({ addresses }) => addresses.size > 1)

@@ -59,7 +59,7 @@ export function examineLogs(
 ): { logs: LogHealth[]; findings: Finding[] } {
   const claims = new Map<string, Claim[]>();
   for (const { id, said } of voters.proposers)
-    for (const claim of said.logs) claims.set(claim.log, [...(claims.get(claim.log) ?? []), { ...claim, id }]);
+    for (const claim of said.logs) claims.getOrInsert(claim.log, []).push({ ...claim, id });
   const vacancies = new Map<number, Vacancy & { readonly logs: string[] }>();
   const rows = logRows(members).slice(0, logsMax);
   const logs = rows

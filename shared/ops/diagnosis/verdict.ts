@@ -34,7 +34,7 @@ function basisOf(members: readonly Member[], voters: Voters): Judgment | undefin
   const clusters = new Map<string, string[]>();
   for (const { place, said } of members) {
     const cluster = typeof said === 'string' ? '' : (said.status.header?.cluster ?? '');
-    if (cluster !== '') clusters.set(cluster, [...(clusters.get(cluster) ?? []), place.address]);
+    if (cluster !== '') clusters.getOrInsert(cluster, []).push(place.address);
   }
   if (clusters.size > 1) return [voters.hasWorkingSide && null, { code: 'clusters-differ', clusters: [...clusters] }];
   if (voters.settings.length > 1) return [voters.hasWorkingSide && null, { code: 'quorums-differ' }];

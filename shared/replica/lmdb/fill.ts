@@ -5,8 +5,7 @@ import { reasonOf } from './data-file.ts';
 /** Fills the store, and closes it. */
 export async function fillAndClose<T>(store: Replica, fill: (store: Replica) => Promise<T>): Promise<T> {
   // A commit that fails, as on a full disk, is heard of only so: what waits for it in LMDB may never end, nor does the closing then.
-  let fail: (error: unknown) => void = () => undefined;
-  const failed = new Promise<never>((_, reject) => (fail = reject));
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>();
   failed.catch(() => undefined);
   const hear = (error: unknown): void => {
     void reasonOf(error).then(fail);

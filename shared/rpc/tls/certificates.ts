@@ -144,7 +144,7 @@ export class Certificates {
       throw result?.reason;
     });
     this.#isReading = false;
-    if ([...this.#revoked].some((line) => !before.has(line)))
+    if (!this.#revoked.isSubsetOf(before))
       for (const [socket, shown] of this.#admitted) if (isRevoked(this.#revoked, shown)) socket.destroy();
     if (isRenewed) this.#options.onRenewed?.();
   }

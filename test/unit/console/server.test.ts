@@ -56,11 +56,6 @@ const act = (run: () => Promise<unknown>): AnyRoute => ({ kind: 'act', right: 'w
 const feed = (run: (input: unknown, call: Call) => AsyncIterable<unknown>): AnyRoute => ({ kind: 'feed', input, run });
 const done = (): Promise<unknown> => Promise.resolve({});
 
-function signal<T = void>(): { readonly come: Promise<T>; readonly give: (value: T) => void } {
-  let give: (value: T) => void = () => undefined;
-  return { come: new Promise<T>((resolve) => (give = resolve)), give };
-}
-
 describe('other web sites', () => {
   test.each(['evil.example', 'localhost.evil.example', '127.0.0.1.evil.example', 'evil.example@localhost', '[::1'])(
     'get nothing by the name %s',
@@ -272,46 +267,46 @@ describe('errors', () => {
 
 describe('bounds', () => {
   test('a feed that has nothing to say writes empty lines, and its error is its last line', async () => {
-    const heard = signal();
+    const heard = Promise.withResolvers<undefined>();
     const route = feed(async function* () {
       yield 1;
-      await heard.come;
+      await heard.promise;
       throw new SynodError('UNAVAILABLE', 'gone');
     });
     let body = '';
     for await (const part of await open(await serving({ route }, { limits: { beatMs: 1 } }), 'api/route'))
-      if ((body += String(part)).includes('{}')) heard.give();
+      if ((body += String(part)).includes('{}')) heard.resolve(undefined);
     expect(body).toMatch(/^{"value":1}\n({}\n)+{"error":{"code":"UNAVAILABLE","message":"gone","outcome":"none"}}\n$/);
   });
 
   test('a reader that takes nothing holds its feed up, and is cut off', async () => {
-    const ended = signal<number>();
+    const ended = Promise.withResolvers<number>();
     const route = feed(async function* () {
       let count = 0;
       try {
         while (++count < 1_000) yield await Promise.resolve('x'.repeat(1_000_000));
       } finally {
-        ended.give(count);
+        ended.resolve(count);
       }
     });
     const response = await open(await serving({ route }, { limits: { readMs: 20 } }), 'api/route');
-    expect(await ended.come).toBeLessThan(100);
+    expect(await ended.promise).toBeLessThan(100);
     await expect(text(response)).rejects.toThrow('aborted');
   });
 
   test('work counts until it has ended, though its caller hangs up; and queries do not keep acts out', async () => {
-    const [began, mayEnd] = [signal<Call>(), signal()];
-    const slow = query((_, call) => (began.give(call), mayEnd.come));
+    const [began, mayEnd] = [Promise.withResolvers<Call>(), Promise.withResolvers<undefined>()];
+    const slow = query((_, call) => (began.resolve(call), mayEnd.promise));
     const limits = { running: { query: 1, feed: 1, act: 1 } };
     const url = await serving({ slow, quick: query(done), put: act(done) }, { limits });
     const hangUp = new AbortController();
     send(url, 'api/slow', { signal: hangUp.signal }).catch(() => undefined);
-    const gone = once((await began.come).signal, 'abort');
+    const gone = once((await began.promise).signal, 'abort');
     hangUp.abort();
     await gone;
     expect(await send(url, 'api/quick')).toMatchObject({ status: 429, error: { outcome: 'none' } });
     expect((await send(url, 'api/put')).status).toBe(200);
-    mayEnd.give();
+    mayEnd.resolve(undefined);
     expect((await send(url, 'api/quick')).status).toBe(200);
   });
 

@@ -117,9 +117,7 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
   const ways = new Map<string, Way>();
   const wayOf = (from: Who, to: Who): Way => {
     const key = `${keyOf(from)} ${keyOf(to)}`;
-    const way = ways.get(key) ?? { isHeard: false, lost: 0, lostAtMs: 0 };
-    ways.set(key, way);
-    return way;
+    return ways.getOrInsert(key, { isHeard: false, lost: 0, lostAtMs: 0 });
   };
   for (const { kind, member, peer, wallMs } of events) {
     if (peer === undefined) continue;

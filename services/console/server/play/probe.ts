@@ -78,7 +78,7 @@ async function countVotes({ endpoints, tls }: Reach, votes: Votes, signal: Abort
     if (event.kind !== 'voted') continue;
     const end = event.first + event.count;
     for (let slot = Math.max(event.first, end - SLOTS_MAX); slot < end; slot++)
-      votes.set(slot, (votes.get(slot) ?? new Set<number>()).add(event.member.id));
+      votes.getOrInsert(slot, new Set()).add(event.member.id);
     for (const slot of votes.keys()) if (votes.size > SLOTS_MAX) votes.delete(slot);
   }
 }

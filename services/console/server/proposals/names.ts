@@ -84,8 +84,7 @@ export class Names {
 
   /** The revisions of a store at which a key with this part was changed. Each call looks only at those that are new. */
   async search(log: string, { first, last }: Revisions, keyPart: string): Promise<readonly number[]> {
-    const found = this.#found.get(log) ?? { upTo: first - 1, revisions: [] };
-    this.#found.set(log, found);
+    const found = this.#found.getOrInsert(log, { upTo: first - 1, revisions: [] });
     if (found.upTo >= last) return found.revisions;
     const answer = await this.#changes(log, { first: found.upTo + 1, last }, { keyPart, limit: CHANGES_MAX });
     found.revisions.unshift(...(answer?.changes ?? []).map(({ revision }) => Number(revision)));
