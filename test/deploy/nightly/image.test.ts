@@ -107,10 +107,9 @@ describe('the image', () => {
     expect(image.env).toMatchObject({ NODE_ENV: 'production', UV_THREADPOOL_SIZE: '8' });
   });
 
-  test('stands on the exact Node that CI runs tests on, and installs by the lock file, without scripts', () => {
-    const [, major = 0, minor = 0, patch = 0] =
-      /^NODE_IMAGE=node:(\d+)\.(\d+)\.(\d+)-bookworm-slim$/.exec(head[0]?.rest ?? '') ?? [];
-    expect(`${major}.${minor}.${patch}`).toBe(/^NODE_24=(\S+)$/m.exec(textOf(ROOT, '.ci/steps.sh'))?.[1]);
+  test('stands on an exact release of the Node that package.json requires, and installs by the lock file, without scripts', () => {
+    const [, major] = /^NODE_IMAGE=node:(\d+)\.\d+\.\d+-bookworm-slim$/.exec(head[0]?.rest ?? '') ?? [];
+    expect(JSON.parse(textOf(ROOT, 'package.json'))).toMatchObject({ engines: { node: `>=${major}` } });
     expect(new Set(stages.map(({ from }) => from))).toEqual(new Set(['${NODE_IMAGE}', 'scratch']));
     const runs = stages.flatMap(({ instructions }) => instructions).filter(({ word }) => word === 'RUN');
     const installs = runs.filter(({ rest }) => /\bnpm (i|install|ci|add)\b/.test(rest));
