@@ -51,18 +51,23 @@ async function recover(kube: Kube, load: Load, source: string): Promise<void> {
   await kube.rolledOut();
 }
 
-/** A disaster may cost the writes of its last moments, and no others. */
-function disaster(name: string, source: string, strike: (kube: Kube, load: Load) => Promise<void>): Scenario {
+/** A disaster may cost the writes that were acknowledged after it began, or after the wait for the backup did, and no others. */
+function disaster(
+  name: string,
+  source: 'backup' | 'learner-1',
+  strike: (kube: Kube, load: Load) => Promise<void>,
+): Scenario {
   return {
     name,
     isOutage: true,
     async run({ kube, load }) {
       const safe = load.answers.length;
-      await backedUp(kube);
+      if (source === 'backup') await backedUp(kube);
       await strike(kube, load);
       const last = load.answers.slice(safe);
       await recover(kube, load, source);
-      note(`${await load.excuseLost(last)} acknowledged writes of the last moments were not restored`);
+      const lost = await load.excuseLost(last);
+      note(`${lost} of the last ${last.filter(isAcknowledged).length} acknowledged writes were not restored`);
       await backedUp(kube);
     },
   };
@@ -80,6 +85,6 @@ export const loseAll = disaster('lose all volumes, and restore the backup', 'bac
   assert.deepEqual(load.answers.slice(from).filter(isAcknowledged), []);
 });
 
-export const loseAcceptors = disaster("lose the acceptors' volumes, and restore a learner", 'learner-', (kube) =>
+export const loseAcceptors = disaster("lose the acceptors' volumes, and restore a learner", 'learner-1', (kube) =>
   lose(kube, 'app.kubernetes.io/component=acceptor'),
 );
