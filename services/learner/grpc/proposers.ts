@@ -10,6 +10,7 @@ import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
+import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -72,6 +73,15 @@ export class ProposerLinks implements Proposers {
     return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
   }
 
+  /** For `Status.proposers`. */
+  links(): Link[] {
+    const connected = this.#connected;
+    return this.#proposers.map((proposer) => ({
+      ...proposer.link(connected.includes(proposer)),
+      heardMsAgo: undefined,
+    }));
+  }
+
   reachable(): number[] {
     const connected = this.#connected;
     return (connected.length > 0 ? connected : this.#proposers).map(({ id }) => id);
@@ -103,7 +113,7 @@ export class ProposerLinks implements Proposers {
     };
   }
 
-  /** No proposer can be called, so commands fail. Readiness does not depend on it: reads go on, and proposers need learners to begin. */
+  /** No proposer can be called, so commands fail. A learner stays ready then: reads go on, and proposers need learners to begin. */
   get isPartitioned(): boolean {
     return this.#misses >= MISSES_MAX && !this.#isConnected;
   }
@@ -111,8 +121,11 @@ export class ProposerLinks implements Proposers {
   /** To be called once a second. Keeps a connection to some proposer, and warns if there is none: clients of etcd hear only of a timeout. */
   look(): void {
     const { log } = this.#ports;
-    if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
+    const isDue = ++this.#looks % ASK_EVERY === 0;
+    if (isDue || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
+    // An attempt at a proposer's old address may hang for minutes, and its new start waits for this learner.
+    if (isDue) for (const { connection } of this.#proposers) connection.renewIfStuck();
     // The next look sees what came of it.
     for (const { connection } of this.#proposers) connection.connect();
     if (this.#isConnected) {
@@ -121,8 +134,7 @@ export class ProposerLinks implements Proposers {
       this.#tellRefusals();
       return;
     }
-    if (++this.#misses % MISSES_MAX === 0) for (const { connection } of this.#proposers) connection.renewIfStuck();
-    if (this.#misses === MISSES_MAX)
+    if (++this.#misses === MISSES_MAX)
       log.warn(
         { proposers: this.#proposers.map(({ address }) => address) },
         'no proposer can be reached from this learner, so writes to stores and state machines fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',

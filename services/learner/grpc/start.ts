@@ -168,11 +168,11 @@ class LearnerProcess implements RunningLearner {
       node: this.#node,
       acceptors: this.#acceptors,
       peers: this.#peers,
+      proposers: this.#proposers,
       subscriptions: this.#subscriptions,
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
       stalled: () => this.#readiness.stalled,
-      lacksProposer: () => this.#proposers.isPartitioned,
       stores: () => this.#stores,
     });
     this.#stores = new Stores(config, {
@@ -285,6 +285,7 @@ class LearnerProcess implements RunningLearner {
       },
       reaches: (role, id) => {
         if (role === Role.ROLE_LEARNER) return this.#peers.links.find((link) => link.id === id)?.stream.up;
+        if (role === Role.ROLE_PROPOSER) return this.#proposers.links().find((link) => link.id === id)?.connected;
         const acceptor = this.#node.acceptors.all.find((each) => each.id === id);
         return acceptor === undefined ? undefined : acceptor.state === 'heard';
       },

@@ -18,6 +18,7 @@ import type {
 import type { AcceptorStreams } from './acceptors.ts';
 import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
+import type { ProposerLinks } from './proposers.ts';
 import { reused } from '../reused.ts';
 import type { Subscriptions } from '../serve/subscriptions.ts';
 
@@ -26,12 +27,12 @@ export interface StatusOptions {
   readonly node: LearnerNode;
   readonly acceptors: AcceptorStreams;
   readonly peers: Peers;
+  readonly proposers: ProposerLinks;
   readonly subscriptions: Subscriptions;
   /** `compare.interval`, milliseconds. */
   readonly compareMs: number;
   /** Logs that do not go on. */
   readonly stalled: () => readonly string[];
-  readonly lacksProposer: () => boolean;
   readonly storeBytes: () => number;
   /** The stores, and the addresses at which clients of etcd reach them here. */
   readonly stores: () => Pick<Stores, 'url' | 'places'>;
@@ -77,7 +78,7 @@ export class StatusPages {
   }
 
   status(): LearnerServiceStatusResponse {
-    const { host, node, subscriptions, storeBytes, stores } = this.#options;
+    const { host, node, proposers, subscriptions, storeBytes, stores } = this.#options;
     const { store, stopped } = node;
     return {
       process: host.process(),
@@ -98,7 +99,8 @@ export class StatusPages {
         .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)
         .sort()
         .slice(0, STOPPED_MAX),
-      lacksProposer: this.#options.lacksProposer(),
+      lacksProposer: proposers.isPartitioned,
+      proposers: proposers.links(),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
     };

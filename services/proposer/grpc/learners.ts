@@ -11,6 +11,7 @@ import type { Timing } from '../../../shared/base/timing.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { hexOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
@@ -154,6 +155,11 @@ export class LearnerLinks {
   /** Learners that answered lately. */
   get reachable(): number {
     return this.#links.filter((link) => this.#isReachable(link)).length;
+  }
+
+  /** They send their commands here, so they should find this start. */
+  others(): Asked[] {
+    return this.#links.map(({ member }) => member.asked());
   }
 
   links(): Link[] {

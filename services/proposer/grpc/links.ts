@@ -77,9 +77,10 @@ export class Links {
     return [...this.acceptors.links(), ...peers, ...this.learners.links()];
   }
 
-  /** The other proposers, which should find this start; undefined while the directory has not been read yet. */
+  /** The other proposers and the learners, which should find this start; undefined while a directory has not been read yet. */
   others(): readonly Asked[] | undefined {
-    return this.#directories.proposers.isAsked ? this.peers.others() : undefined;
+    const { proposers, learners } = this.#directories;
+    return proposers.isAsked && learners.isAsked ? [...this.peers.others(), ...this.learners.others()] : undefined;
   }
 
   addressOf(proposer: number): string | undefined {

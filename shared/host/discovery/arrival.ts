@@ -28,6 +28,8 @@ export interface Said {
   /** Of an acceptor: whether it takes part. */
   readonly speaks?: boolean;
   readonly links: readonly Pick<Link, 'role' | 'id' | 'connected' | 'heardMsAgo'>[];
+  /** Of a learner. */
+  readonly proposers?: Said['links'];
 }
 
 /** A member that is asked. */
@@ -148,7 +150,9 @@ export class Arrival {
     if (!isPatient && said.process?.notReady.length !== 0) return [];
     const who = `${role} ${id}`;
     const uptimeMs = clock.now() - this.#startedAt;
-    return said.links.flatMap((link) => {
+    const { links, proposers = [] } = said;
+    // A learner that reaches no proposer, as when a cluster starts, loses nothing if the next one stops.
+    return [...links, ...(proposers.some(({ connected }) => connected) ? proposers : [])].flatMap((link) => {
       if (ROLES[link.role] === self.role && link.id === self.id) {
         // Acceptors need one another only while they start.
         if (role === 'acceptor') return [];

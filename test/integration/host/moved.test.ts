@@ -78,14 +78,14 @@ test('acceptors that find one another at the wrong addresses take part once the 
 });
 
 /**
- * A proposer that starts does not wait for one that answers late or is not ready. On a busy machine, proposer 1 can be either for a moment. So
+ * A proposer that starts does not wait for one that answers late or is not ready. On a busy machine, the first of a role can be either for a moment. So
  * while it runs, a question to it is repeated until it answers that it is ready.
  */
-function waitForAnswersOfFirst(): void {
+function waitForAnswersOfFirst(role: 'proposer' | 'learner'): void {
   const { asked } = Member.prototype as { asked: (this: Member) => ReturnType<Member['asked']> };
   jest.spyOn(Member.prototype, 'asked').mockImplementation(function (this: Member) {
     const real = asked.call(this);
-    if (real.role !== 'proposer' || real.id !== 1) return real;
+    if (real.role !== role || real.id !== 1) return real;
     const status: typeof real.status = async (timeoutMs) => {
       while (cluster.proposers.has(1) && !this.connection.isClosed) {
         const said = await real.status(timeoutMs).catch(() => undefined);
@@ -99,7 +99,7 @@ function waitForAnswersOfFirst(): void {
 }
 
 test('a proposer that moved is ready once the other one has found it, and at once where the other one is gone', async () => {
-  waitForAnswersOfFirst();
+  waitForAnswersOfFirst('proposer');
   const first = cluster.proposers.get(1)!;
   const reaches = (): boolean | undefined => first.links.peers.links().find(({ id }) => id === 2)?.connected;
   await cluster.killProposer(2);
@@ -123,4 +123,25 @@ test('a proposer that moved is ready once the other one has found it, and at onc
   await until(() => third.notReady().join().startsWith('found: proposer 1'));
   await cluster.killProposer(1);
   await until(() => third.notReady().length === 0);
+});
+
+test('a proposer that moved is ready only once a learner with another cache has found it, too', async () => {
+  const ownName = 'as-the-learner-has-it.test';
+  names.set(ownName, '127.0.0.1');
+  await cluster.stopLearner();
+  await cluster.startLearner({
+    proposers: `1=${cluster.addressOf(1)},2=${ownName}:${cluster.addressOf(2).split(':')[1]}`,
+  });
+  await until(() => cluster.learner.host.notReady().length === 0);
+  waitForAnswersOfFirst('learner');
+  await cluster.killProposer(2);
+  names.set(nameOf('proposers', 2), '127.0.0.3');
+  names.expire();
+  const second = await cluster.startProposer(2, {}, '127.0.0.3');
+  await until(() => /^$|^found: learner/.test(second.notReady().join()));
+  // If proposer 1 went next, the learner would have nobody to write to.
+  expect(second.notReady()).toEqual([expect.stringContaining('learner 1 does not reach this start yet')]);
+  names.set(ownName, '127.0.0.3');
+  names.expire();
+  await until(() => second.notReady().length === 0);
 });

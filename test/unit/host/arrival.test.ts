@@ -89,6 +89,10 @@ describe('a proposer that started again', () => {
     ['the other one is gone', [['proposer 1', undefined]]],
     ['the other one is not ready either', [['proposer 1', said([link(ROLE_PROPOSER, 2, false)], ['found: …'])]]],
     ['the other one has not heard of it at all', [['proposer 1', said([])]]],
+    [
+      'a learner reaches no proposer at all',
+      [['learner 1', { ...said([]), proposers: [link(ROLE_PROPOSER, 1, false), link(ROLE_PROPOSER, 2, false)] }]],
+    ],
   ] as [string, [string, Said | undefined][]][])('waits for nobody where %s', async (_, others) => {
     says = new Map(others);
     const arrival = start('proposer', 2);
@@ -98,6 +102,17 @@ describe('a proposer that started again', () => {
 });
 
 describe('a learner that started again', () => {
+  test('waits until it reaches each proposer that another learner reaches', async () => {
+    says.set('learner 1', { ...said([]), proposers: [link(ROLE_PROPOSER, 1), link(ROLE_PROPOSER, 2)] });
+    reached.set(`${ROLE_PROPOSER} 1`, true).set(`${ROLE_PROPOSER} 2`, false);
+    const arrival = start('learner', 2);
+    await pass();
+    expect(arrival.check()).toBe('learner 1 reaches proposer 2, and this start does not yet');
+    reached.set(`${ROLE_PROPOSER} 2`, true);
+    await pass(500);
+    expect(arrival.check()).toBe(true);
+  });
+
   test.each([
     [
       'waits for one that answers then',

@@ -183,7 +183,11 @@ export interface LearnerServiceStatusResponse {
   /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. */
   unappliedLogs: number;
   /** Absent: no backup has been reported to this learner since its start. */
-  backup?: BackupReport | undefined;
+  backup?:
+    | BackupReport
+    | undefined;
+  /** The proposers that it knows, and whether it is connected to them. Nothing is due on these links, so they have no times. */
+  proposers: Link[];
 }
 
 export interface ReportBackupRequest {
@@ -1239,6 +1243,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     lacksProposer: false,
     unappliedLogs: 0,
     backup: undefined,
+    proposers: [],
   };
 }
 
@@ -1306,6 +1311,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     if (message.backup !== undefined) {
       BackupReport.encode(message.backup, writer.uint32(178).fork()).join();
+    }
+    for (const v of message.proposers) {
+      Link.encode(v!, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -1489,6 +1497,14 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.backup = BackupReport.decode(reader, reader.uint32());
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.proposers.push(Link.decode(reader, reader.uint32()));
             continue;
           }
         }
