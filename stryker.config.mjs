@@ -24,5 +24,6 @@ export default {
   htmlReporter: { fileName: 'results/mutation/report.html' },
   tempDirName: 'results/mutation/tmp',
   cleanTempDir: 'always',
-  ignorePatterns: ['dist', 'results', 'data', 'docs', 'proto'],
+  // Stryker cannot copy a link to a folder, which the chart in deploy has.
+  ignorePatterns: ['dist', 'results', 'data', 'deploy', 'docs', 'proto'],
 };
