@@ -122,19 +122,6 @@ export default defineConfig(
     },
   },
   {
-    files: ['{shared,services}/**/*.ts', 'deploy/local/**'],
-    rules: {
-      'no-restricted-syntax': [
-        'error',
-        {
-          selector:
-            "CallExpression:matches([callee.name=/^mkdir/], [callee.property.name=/^mkdir/]) Property[key.name='recursive']",
-          message: 'Where a folder cannot be made, this may never end: use makeFolder (shared/process/files.ts).',
-        },
-      ],
-    },
-  },
-  {
     files: ['shared/{paxos,membership,machine,kv}/**/*.ts'],
     rules: {
       'no-restricted-syntax': [

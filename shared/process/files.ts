@@ -137,7 +137,7 @@ export function syncFolder(path: string): void {
 
 /**
  * Makes a folder, after those above it that are missing, and returns what it made, uppermost first. Throws the error of
- * the system. Node's own `recursive` never ends where the system refuses a folder with ENOENT, as in /proc.
+ * the system. Node's own `recursive` names only the uppermost, and each new folder needs a sync of its own.
  */
 export function makeFolder(path: string, mode = 0o700): readonly string[] {
   const folder = resolve(path);
