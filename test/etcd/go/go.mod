@@ -1,6 +1,13 @@
+// The etcd that the store is compared with, and on which the manual's figures rest, with the libraries of its release.
 module etcd
 
-go 1.26.0
+go 1.27
+
+tool (
+	go.etcd.io/etcd/etcdctl/v3
+	go.etcd.io/etcd/etcdutl/v3
+	go.etcd.io/etcd/server/v3
+)
 
 require (
 	go.etcd.io/etcd/etcdctl/v3 v3.7.5
