@@ -56,7 +56,16 @@ const SOCKET_FREE = [
 const PLUGS = ['shared/replica/{lmdb,upgrade}/**', 'services/*/{main,config,metrics}.ts', 'services/**/grpc/**'];
 
 export default defineConfig(
-  globalIgnores(['dist', 'coverage', 'data', 'results', 'shared/wire/gen', 'shared/wire/gen-store', 'node_modules']),
+  globalIgnores([
+    'dist',
+    'coverage',
+    'data',
+    'results',
+    'shared/wire/gen',
+    'shared/wire/gen-store',
+    'node_modules',
+    '.venv',
+  ]),
   { linterOptions: { reportUnusedDisableDirectives: 'error' } },
   js.configs.recommended,
   {

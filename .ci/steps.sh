@@ -110,32 +110,12 @@ system_packages() {
   if [ -d test/monitoring ]; then
     command -v prometheus >/dev/null && command -v promtool >/dev/null || missing+=(prometheus)
   fi
-  # docs/examples in Python and Go, from Debian's packages alone (test/examples).
-  if [ -d test/examples ]; then
-    /usr/bin/python3 -c 'import grpc.aio, google.protobuf' 2>/dev/null || missing+=(python3-grpcio python3-protobuf)
-    command -v protoc >/dev/null || missing+=(protobuf-compiler)
-    command -v grpc_python_plugin >/dev/null || missing+=(protobuf-compiler-grpc)
-    command -v go >/dev/null || missing+=(golang-go)
-    command -v protoc-gen-go >/dev/null || missing+=(protoc-gen-go-1-5)
-    command -v protoc-gen-go-grpc >/dev/null || missing+=(protoc-gen-go-grpc)
-    [ -d /usr/share/gocode/src/google.golang.org/grpc ] || missing+=(golang-google-grpc-dev)
-    [ -d /usr/share/gocode/src/google.golang.org/protobuf ] || missing+=(golang-github-golang-protobuf-1-5-dev)
-  fi
+  # The example in Go and etcd's client for Rust generate their code with protoc.
+  if grep -rqsw protoc test && ! command -v protoc >/dev/null; then missing+=(protobuf-compiler); fi
   # Clients that others have written call our gRPC server (test/interop).
   if [ -d test/interop ]; then
     command -v openssl >/dev/null || missing+=(openssl)
     command -v h2load >/dev/null || missing+=(nghttp2-client)
-    # Go fetches the modules of the official client, which takes certificates.
-    command -v go >/dev/null || missing+=(golang-go)
-    [ -e /etc/ssl/certs/ca-certificates.crt ] || missing+=(ca-certificates)
-  fi
-  # Clients of etcd in Go, Rust and Java, and with SYNOD_INTEROP=all other clients of our gRPC server.
-  if [ -d test/etcd ]; then
-    command -v go >/dev/null || missing+=(golang-go)
-    command -v cargo >/dev/null || missing+=(cargo-web)
-    command -v protoc >/dev/null || missing+=(protobuf-compiler)
-    command -v javac >/dev/null || missing+=(default-jdk-headless)
-    command -v mvn >/dev/null || missing+=(maven)
   fi
   # The console is tried in a real browser (test/console), which cannot lay out text without fonts, Latin and Chinese.
   if [ -d test/console ]; then

@@ -7,8 +7,7 @@ import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 
 /** Variables that steer the tests themselves. */
-const OF_TESTS =
-  /^SYNOD_((TEST|SIM|FUZZ|HOSTILE|E2E|CHAOS)_.*|CHROMIUM|CONSOLE_KEYS|ETCD_STEPS|INTEROP|PYTHON|SUITES)$/;
+const OF_TESTS = /^SYNOD_((TEST|SIM|FUZZ|HOSTILE|E2E|CHAOS)_.*|CHROMIUM|CONSOLE_KEYS|ETCD_STEPS|INTEROP|SUITES)$/;
 // SYNOD_ENDPOINTS, for one, would send the commands of the tests to a real cluster.
 for (const name of Object.keys(process.env))
   if (/^(SYNOD|ETCDCTL)_/.test(name) && !OF_TESTS.test(name)) Reflect.deleteProperty(process.env, name);

@@ -26,17 +26,17 @@ import { createCluster } from '../support/init.ts';
 import { freePorts } from '../support/ports.ts';
 import { SECRET } from '../support/secret.ts';
 import { until } from '../support/until.ts';
-import { describeWith, Python, pythonTools } from '../support/examples.ts';
+import { describeWith, Python } from '../support/examples.ts';
+import { tools } from '../support/tools.ts';
 
 const MESSAGES = 400;
 const SEEDS = [1, 2];
-const tools = pythonTools();
 
 let python: Python;
 
-describeWith(tools, 'an acceptor in Python', () => {
+describeWith(tools('python3'), 'an acceptor in Python', () => {
   beforeAll(() => {
-    python = new Python(tools.command);
+    python = new Python();
   });
   afterEach(cleanUp);
   afterAll(() => {

@@ -12,7 +12,8 @@ import { ROOT, built, scratch } from '../support/cluster.ts';
 import { differences, parsePage } from '../support/markdown.ts';
 import { firstViolation, type Protocol } from './schedules.ts';
 import { BASIC_MISTAKES, SCHEDULE_MISTAKES, type Edit } from './small-mistakes.ts';
-import { describeWith, type Tools } from '../support/examples.ts';
+import { describeWith } from '../support/examples.ts';
+import { tools } from '../support/tools.ts';
 
 const SEEDS = 2000;
 const CODE = join(ROOT, 'docs/learn/code');
@@ -86,23 +87,20 @@ const LANGUAGES = [
   {
     language: 'python',
     file: 'basic.py',
-    version: ['python3', '--version'],
+    command: 'python3',
     play: (folder: string, ...script: string[]) => run('python3', join(folder, 'play.py'), ...script),
   },
   {
     language: 'go',
     file: 'basic.go',
-    version: ['go', 'version'],
+    command: 'go',
     play: (folder: string, ...script: string[]) =>
       run('go', 'run', join(folder, 'basic.go'), join(folder, 'play.go'), ...script),
   },
 ] as const;
 
-for (const { language, file, version, play } of LANGUAGES) {
-  const [command, flag] = version;
-  const tools: Tools = { missing: run(command, flag).status === 0 ? undefined : `install ${command}` };
-
-  describeWith(tools, `Basic Paxos in ${language}`, () => {
+for (const { language, file, command, play } of LANGUAGES) {
+  describeWith(tools(command), `Basic Paxos in ${language}`, () => {
     const copy = scratch();
     afterAll(copy.remove);
 

@@ -1,14 +1,13 @@
 /** A real etcd of three members, of the version in go/go.mod, and its command line. */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { eventually } from './cluster.ts';
 import { runOrThrow } from './run-or-throw.ts';
-import type { Tools } from './examples.ts';
+import { tools } from './tools.ts';
+import type { Tools } from './tools.ts';
 
-/** Go fetches by itself the newer one that etcd wants, from this version on. */
-const GO_MIN = [1, 21];
 const SOURCE = join(import.meta.dirname, '../etcd/go');
 const HEALTHY_MS_MAX = 120_000;
 /** For one answer about health. A member that is stopped gives none. */
@@ -16,10 +15,7 @@ const ANSWER_MS_MAX = 10_000;
 
 /** Whether etcd can be built here. */
 export function etcdTools(): Tools {
-  const { output } = spawnSync('go', ['env', 'GOVERSION'], { encoding: 'utf8' });
-  const [major = 0, minor = 0] = (/go(\d+)\.(\d+)/.exec(String(output)) ?? []).slice(1).map(Number);
-  const isNew = major > GO_MIN[0]! || (major === GO_MIN[0] && minor >= GO_MIN[1]!);
-  return { missing: isNew ? undefined : `Go ${GO_MIN.join('.')} or newer, from https://go.dev` };
+  return tools('go');
 }
 
 export interface Programs {

@@ -1,27 +1,19 @@
-/** What tests of docs/examples need: the tools of each language, where they are at hand, and processes that run the examples. */
-import { spawn, spawnSync } from 'node:child_process';
+/** What tests of docs/examples need: to install them as their READMEs say, and processes that run them. */
+import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { describe } from '@jest/globals';
 import { ROOT } from './cluster.ts';
+import { runOrThrow } from './run-or-throw.ts';
+import type { Tools } from './tools.ts';
 
 export const EXAMPLES = join(ROOT, 'docs', 'examples');
-export const PYTHON_PACKAGES = 'python3-grpcio python3-protobuf protobuf-compiler protobuf-compiler-grpc';
-export const GO_PACKAGES =
-  'golang-go golang-google-grpc-dev golang-github-golang-protobuf-1-5-dev protobuf-compiler protoc-gen-go-1-5 protoc-gen-go-grpc';
-/** Where Debian puts the sources of Go packages. */
-const GO_SOURCES = '/usr/share/gocode';
-
-/** What a language is missing here, a line that says what to install; undefined where all is at hand. */
-export interface Tools {
-  readonly missing: string | undefined;
-}
 
 /**
- * The tests of one language. Where its tools are missing they are skipped, and a line says what to install; but in CI, which
- * installs them (`.ci/steps.sh`), they run and fail.
+ * The tests of one language. Where its tools are missing they are skipped, and a line says what to install; but in CI they run
+ * and fail.
  */
 export function describeWith({ missing }: Tools, name: string, body: () => void): void {
   if (missing === undefined || process.env['CI'] !== undefined) return describe(name, body);
@@ -29,65 +21,37 @@ export function describeWith({ missing }: Tools, name: string, body: () => void)
   describe.skip(`${name} (skipped: ${missing})`, body);
 }
 
-/** A Python that has grpc, and what makes code of proto/. `SYNOD_PYTHON` names another one. */
-export function pythonTools(): Tools & { readonly command: string } {
-  const given = process.env['SYNOD_PYTHON'];
-  const candidates = given === undefined ? ['/usr/bin/python3', 'python3'] : [given];
-  const command = candidates.find((each) => runs(each, ['-c', 'import grpc.aio, google.protobuf']));
-  const complete = command !== undefined && runs('protoc', ['--version']) && runs('which', ['grpc_python_plugin']);
-  return {
-    command: command ?? candidates[0] ?? 'python3',
-    missing: complete ? undefined : `on Debian: apt-get install ${PYTHON_PACKAGES}`,
-  };
-}
-
-/** Go, the packaged sources of gRPC and of Protocol Buffers, and what makes code of proto/. */
-export function goTools(): Tools {
-  const sources = ['grpc', 'protobuf'].map((name) => join(GO_SOURCES, 'src', 'google.golang.org', name));
-  const commands = ['go', 'protoc', 'protoc-gen-go', 'protoc-gen-go-grpc'];
-  const complete = sources.every((each) => existsSync(each)) && commands.every((each) => runs('which', [each]));
-  return { missing: complete ? undefined : `on Debian: apt-get install ${GO_PACKAGES}` };
-}
-
-/**
- * Compiles the client in Go as its README says for a machine without a module proxy: the sources in a folder of GOPATH, beside Debian's.
- * Returns the program.
- */
+/** Compiles a copy of the client in Go in a folder, and returns the program. */
 export function compileGo(folder: string): string {
-  const program = join(folder, 'synod-go-client');
-  const source = join(folder, 'src', 'example.com', 'synod-go-client');
-  mkdirSync(source, { recursive: true });
-  for (const file of ['client.go', 'main.go']) copyFileSync(join(EXAMPLES, 'go', file), join(source, file));
-  const env = { ...process.env, GO111MODULE: 'off', CGO_ENABLED: '0', GOFLAGS: '', GOPATH: `${folder}:${GO_SOURCES}` };
-  const steps: readonly (readonly [string, ...string[]])[] = [
-    [join(EXAMPLES, 'go', 'generate.sh'), source],
-    ['go', 'vet', '.'],
-    ['go', 'build', '-o', program, '.'],
-  ];
-  for (const [command, ...args] of steps) {
-    const { status, stderr } = spawnSync(command, args, { cwd: source, env, encoding: 'utf8' });
-    if (status !== 0) throw new Error(`${command} ${args.join(' ')} failed: ${stderr}`);
-  }
-  return program;
+  const source = join(EXAMPLES, 'go');
+  for (const file of ['client.go', 'main.go', 'go.mod', 'go.sum']) cpSync(join(source, file), join(folder, file));
+  const options = { cwd: folder, env: { ...process.env, CGO_ENABLED: '0' } };
+  runOrThrow(join(source, 'generate.sh'), [folder], options);
+  runOrThrow('go', ['vet', '.'], options);
+  runOrThrow('go', ['build'], options);
+  return join(folder, 'synod-go-client');
 }
 
-function runs(command: string, args: readonly string[]): boolean {
-  return spawnSync(command, args, { stdio: 'ignore' }).status === 0;
+/** Makes a virtual environment in a folder, with the packages of the examples in Python. Returns its Python. */
+export function installPython(folder: string): string {
+  const python = join(folder, 'bin', 'python3');
+  runOrThrow('python3', ['-m', 'venv', folder], { cwd: ROOT });
+  runOrThrow(python, ['-m', 'pip', 'install', '-r', join(EXAMPLES, 'python', 'requirements.txt')]);
+  return python;
 }
 
-/** The Python examples with the code of the protocol made in a folder of its own. */
+/** The Python examples, with their packages and the code of the protocol in a folder of its own. */
 export class Python {
   readonly command: string;
   readonly env: NodeJS.ProcessEnv;
-  readonly #folder: string;
+  readonly #folder = mkdtempSync(join(tmpdir(), 'synod-examples-'));
   readonly #running = new Set<ChildProcess>();
 
-  constructor(command: string) {
-    this.command = command;
-    this.#folder = mkdtempSync(join(tmpdir(), 'synod-examples-'));
-    const { status, stderr } = spawnSync(join(EXAMPLES, 'python', 'generate.sh'), [this.#folder], { encoding: 'utf8' });
-    if (status !== 0) throw new Error(`generate.sh failed: ${stderr}`);
-    this.env = { ...process.env, PYTHONPATH: this.#folder, PYTHONDONTWRITEBYTECODE: '1' };
+  constructor() {
+    this.command = installPython(join(this.#folder, 'venv'));
+    const PATH = [dirname(this.command), process.env['PATH']].join(delimiter);
+    this.env = { ...process.env, PATH, PYTHONPATH: this.#folder, PYTHONDONTWRITEBYTECODE: '1' };
+    runOrThrow(this.script('generate.sh'), [this.#folder], { env: this.env });
   }
 
   script(name: string): string {

@@ -1,19 +1,12 @@
-/** What these tests share: a server for each transport, and programs that are built from pinned Go modules. */
-import { spawnSync } from 'node:child_process';
+/** What these tests share: a server for each transport, and programs that are built from pinned modules. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
-import type { Tools } from './examples.ts';
+import { tools } from './tools.ts';
 import { until } from './until.ts';
 import { InteropServer } from './interop-server.ts';
 import { runOrThrow } from './run-or-throw.ts';
-
-/** Says what to install where one of these commands is missing. */
-export function tools(commands: readonly string[], packages: string): Tools {
-  const isThere = (command: string): boolean => spawnSync('which', [command], { stdio: 'ignore' }).status === 0;
-  return { missing: commands.every(isThere) ? undefined : `on Debian: apt-get install ${packages}` };
-}
 
 export const TRANSPORTS = ['plain text', 'TLS'] as const;
 export type Transport = (typeof TRANSPORTS)[number];
@@ -67,7 +60,15 @@ function makeCertificates(folder: string): { readonly authority: string; readonl
   return { authority: authority.cert, tls: { cert: readFileSync(server.cert), key: readFileSync(server.key) } };
 }
 
-export const GO = tools(['go', 'openssl'], 'golang-go openssl');
+/** Builds a Maven project in a folder. Returns the command that runs its class `main`. */
+export function buildJava(source: string, folder: string, main: string): readonly [string, ...string[]] {
+  runOrThrow('mvn', ['-B', '-q', '-f', source, `-Dout=${folder}`, 'process-classes']);
+  // Netty and Protocol Buffers use both, of which Java would warn on standard error.
+  const allowed = ['--enable-native-access=ALL-UNNAMED', '--sun-misc-unsafe-memory-access=allow'];
+  return ['java', ...allowed, '-cp', `${join(folder, 'classes')}:${join(folder, 'dependency', '*')}`, main];
+}
+
+export const GO = tools('go', 'openssl');
 
 /** Builds the program in a Go package, of the version in go/go.mod. */
 export function buildGo(name: string, program: string): void {

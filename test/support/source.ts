@@ -6,7 +6,7 @@ import ts from 'typescript';
 export const ROOT = resolve(import.meta.dirname, '..', '..');
 
 /** Folders that hold nothing that was written by hand. */
-const SKIPPED = new Set(['node_modules', 'dist', 'data', 'coverage', 'results', '.git', 'gen', 'gen-store']);
+const SKIPPED = new Set(['node_modules', 'dist', 'data', 'coverage', 'results', '.git', '.venv', 'gen', 'gen-store']);
 
 /** Paths below `root`, with `/`, sorted. Folders that are generated or installed are left out. */
 export function filesOf(root: string, folders: readonly string[], wanted: (path: string) => boolean): string[] {

@@ -5,12 +5,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"math/big"
+	mathrand "math/rand/v2"
 	"strconv"
 	"strings"
 	"time"
@@ -76,9 +77,7 @@ type session struct {
 func (s *session) acknowledged() uint64 {
 	lowest := s.next
 	for sequence := range s.open {
-		if sequence < lowest {
-			lowest = sequence
-		}
+		lowest = min(lowest, sequence)
 	}
 	return lowest - 1
 }
@@ -105,7 +104,7 @@ type members struct {
 func dial(addresses []string, security grpc.DialOption) (*members, error) {
 	m := &members{addresses: addresses}
 	for _, address := range addresses {
-		connection, err := grpc.Dial(address, security, grpc.WithNoProxy(), grpc.WithDisableRetry())
+		connection, err := grpc.NewClient(address, security, grpc.WithNoProxy(), grpc.WithDisableRetry())
 		if err != nil {
 			return nil, err
 		}
@@ -131,11 +130,7 @@ func (m *members) call(what string, timeout time.Duration, once func(context.Con
 	outcome, unreachable, wait := "none", 0, 10*time.Millisecond
 	for tries := 1; ; tries++ {
 		address := m.addresses[m.at]
-		limit := time.Until(end)
-		if limit > attempt {
-			limit = attempt
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		ctx, cancel := context.WithTimeout(context.Background(), min(time.Until(end), attempt))
 		trailer := metadata.MD{}
 		// A try after one that may have had its effect is a retry, and says so.
 		err := once(ctx, m.connections[m.at], outcome == "unknown", &trailer)
@@ -156,10 +151,8 @@ func (m *members) call(what string, timeout time.Duration, once func(context.Con
 		// Each member is asked once without a wait; then waits are random and grow.
 		pause := time.Duration(0)
 		if tries >= len(m.addresses) {
-			pause = randomUpTo(wait)
-			if wait < 500*time.Millisecond {
-				wait *= 2
-			}
+			pause = mathrand.N(wait)
+			wait = min(2*wait, 500*time.Millisecond)
 		}
 		if last.Code == codes.AlreadyExists {
 			// The number is another value's: this one had no effect, however often it was sent.
@@ -217,8 +210,8 @@ type Client struct {
 	sessions  map[string]*session
 }
 
-// Connect makes a client; nothing is sent before its first call. The security is grpc.WithTransportCredentials for a cluster with
-// TLS, else grpc.WithInsecure.
+// Connect makes a client; nothing is sent before its first call. The security is grpc.WithTransportCredentials, with those of
+// credentials.NewTLS for a cluster with TLS, else of insecure.NewCredentials.
 func Connect(proposers, learners []string, timeout time.Duration, security grpc.DialOption) (*Client, error) {
 	p, err := dial(proposers, security)
 	if err != nil {
@@ -250,8 +243,8 @@ func (c *Client) Propose(log string, value []byte) (uint64, ProposalID, error) {
 			return 0, id, err
 		}
 		slot, err := c.send(log, value, id, s, false)
-		var failed *Error
-		if !errors.As(err, &failed) || (failed.Code != codes.FailedPrecondition && failed.Code != codes.AlreadyExists) {
+		failed, ok := errors.AsType[*Error](err)
+		if !ok || (failed.Code != codes.FailedPrecondition && failed.Code != codes.AlreadyExists) {
 			return slot, id, err
 		}
 		// The session expired, or another process uses its client id, as a copy of this machine may. The next one gets a new
@@ -267,7 +260,7 @@ func (c *Client) Propose(log string, value []byte) (uint64, ProposalID, error) {
 // Retry sends a proposal again, with the same value and id. It gets the slot of its first effect.
 func (c *Client) Retry(log string, value []byte, id ProposalID) (uint64, error) {
 	s := c.sessions[log]
-	if s != nil && (string(s.client) != string(id.Client) || s.number != id.Session) {
+	if s != nil && (!bytes.Equal(s.client, id.Client) || s.number != id.Session) {
 		s = nil
 	}
 	return c.send(log, value, id, s, true)
@@ -297,7 +290,7 @@ func (c *Client) Subscribe(log string, from uint64, heard func(entry *synod.Lear
 			return last
 		}
 		c.learners.failed("")
-		time.Sleep(randomUpTo(200 * time.Millisecond))
+		time.Sleep(mathrand.N(200 * time.Millisecond))
 	}
 }
 
@@ -311,8 +304,9 @@ func (c *Client) listen(log string, cluster *string, next *uint64, heard func(*s
 	if err != nil {
 		return false, false, nil, err
 	}
-	headers, refused := stream.Header()
-	served = refused == nil
+	// A stream that ended before its headers has none, and Recv says why.
+	headers, _ := stream.Header()
+	served = headers != nil
 	if named := headers.Get("synod-cluster"); *cluster == "" && len(named) > 0 {
 		*cluster = named[0]
 	}
@@ -323,17 +317,13 @@ func (c *Client) listen(log string, cluster *string, next *uint64, heard func(*s
 			return false, served, stream.Trailer(), status.Convert(err).Err()
 		}
 		for _, entry := range message.Entries {
-			if entry.Slot >= *next {
-				*next = entry.Slot + 1
-			}
+			*next = max(*next, entry.Slot+1)
 			if !heard(entry, *next) {
 				return true, true, nil, nil
 			}
 		}
 		// Slots without a value of a client (no-ops, sessions) were passed, too.
-		if message.Next > *next {
-			*next = message.Next
-		}
+		*next = max(*next, message.Next)
 	}
 }
 
@@ -343,17 +333,14 @@ func (c *Client) session(log string) (*session, error) {
 		return known, nil
 	}
 	client := make([]byte, 32)
-	if _, err := rand.Read(client); err != nil {
-		return nil, err
-	}
+	rand.Read(client)
 	var opened *synod.OpenSessionResponse
 	err := c.proposers.call("opening a session in "+log, c.timeout, func(ctx context.Context, at *grpc.ClientConn, _ bool, trailer *metadata.MD) (err error) {
 		request := &synod.OpenSessionRequest{Log: log, Client: client}
 		opened, err = synod.NewProposerServiceClient(at).OpenSession(ctx, request, grpc.Trailer(trailer))
 		return err
 	})
-	var failed *Error
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*Error](err); ok {
 		// Opening again under the same id answers with the same session, and nothing was proposed yet.
 		failed.Outcome = "none"
 	}
@@ -372,10 +359,7 @@ func (c *Client) send(log string, value []byte, id ProposalID, s *session, retry
 	}
 	if s != nil {
 		// All numbers up to this one have their answers; their answers are then forgotten.
-		request.Acknowledged = s.acknowledged()
-		if request.Acknowledged >= id.Sequence {
-			request.Acknowledged = id.Sequence - 1
-		}
+		request.Acknowledged = min(s.acknowledged(), id.Sequence-1)
 	}
 	var answer *synod.ProposeResponse
 	err := c.proposers.call("proposing to "+log, c.timeout, func(ctx context.Context, at *grpc.ClientConn, again bool, trailer *metadata.MD) (err error) {
@@ -383,8 +367,7 @@ func (c *Client) send(log string, value []byte, id ProposalID, s *session, retry
 		answer, err = synod.NewProposerServiceClient(at).Propose(ctx, request, grpc.Trailer(trailer))
 		return err
 	})
-	var failed *Error
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*Error](err); ok {
 		if retry && failed.Code != codes.AlreadyExists {
 			failed.Outcome = "unknown"
 		}
@@ -400,12 +383,4 @@ func (c *Client) send(log string, value []byte, id ProposalID, s *session, retry
 		return 0, err
 	}
 	return answer.Slot, nil
-}
-
-func randomUpTo(limit time.Duration) time.Duration {
-	n, err := rand.Int(rand.Reader, big.NewInt(int64(limit)))
-	if err != nil {
-		return limit
-	}
-	return time.Duration(n.Int64())
 }

@@ -2,21 +2,23 @@
 package main
 
 import (
-	"crypto/rand"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 
 	synod "example.com/synod-go-client/synod/v1"
 )
@@ -96,7 +98,7 @@ func run(argv []string) int {
 // transport is TLS with these PEM files, or plain where none is named.
 func transport(ca, cert, key string) (grpc.DialOption, error) {
 	if ca+cert+key == "" {
-		return grpc.WithInsecure(), nil
+		return grpc.WithTransportCredentials(insecure.NewCredentials()), nil
 	}
 	if ca == "" || cert == "" || key == "" {
 		return nil, errors.New("not all three are set")
@@ -122,7 +124,7 @@ func propose(client *Client, o options) error {
 		if err != nil {
 			return err
 		}
-		show(o, fmt.Sprintf("%s  slot %d  %s  (id %s)", named(o.log), slot, value, id), map[string]interface{}{"slot": slot, "value": value, "id": id.String()})
+		show(o, fmt.Sprintf("%s  slot %d  %s  (id %s)", named(o.log), slot, value, id), map[string]any{"slot": slot, "value": value, "id": id.String()})
 	}
 	return nil
 }
@@ -136,7 +138,7 @@ func retry(client *Client, o options) error {
 	if err != nil {
 		return err
 	}
-	show(o, fmt.Sprintf("%s  slot %d  %s", named(o.log), slot, o.values[0]), map[string]interface{}{"slot": slot, "value": o.values[0], "id": o.id})
+	show(o, fmt.Sprintf("%s  slot %d  %s", named(o.log), slot, o.values[0]), map[string]any{"slot": slot, "value": o.values[0], "id": o.id})
 	return nil
 }
 
@@ -144,7 +146,7 @@ func subscribe(client *Client, o options) error {
 	count := 0
 	return client.Subscribe(named(o.log), o.from, func(entry *synod.LearnedEntry, next uint64) bool {
 		payload := base64.StdEncoding.EncodeToString(entry.Payload)
-		show(o, fmt.Sprintf("%s  slot %d  %s  (next %d)", named(o.log), entry.Slot, entry.Payload, next), map[string]interface{}{"slot": entry.Slot, "payload": payload, "next": next})
+		show(o, fmt.Sprintf("%s  slot %d  %s  (next %d)", named(o.log), entry.Slot, entry.Payload, next), map[string]any{"slot": entry.Slot, "payload": payload, "next": next})
 		count++
 		return count != o.count
 	})
@@ -152,19 +154,12 @@ func subscribe(client *Client, o options) error {
 
 // All of it in one go. Every sentence is checked before it is printed.
 func tour(client *Client, o options) error {
-	log := o.log
-	if log == "" {
-		draw := make([]byte, 4)
-		if _, err := rand.Read(draw); err != nil {
-			return err
-		}
-		log = "tour-" + hex.EncodeToString(draw)
-	}
+	log := cmp.Or(o.log, fmt.Sprintf("tour-%08x", rand.Uint32()))
 	slot, id, err := client.Propose(log, []byte("two apples"))
 	if err != nil {
 		return err
 	}
-	show(o, fmt.Sprintf("proposed: chosen in slot %d", slot), map[string]interface{}{"step": "propose", "slot": slot})
+	show(o, fmt.Sprintf("proposed: chosen in slot %d", slot), map[string]any{"step": "propose", "slot": slot})
 
 	client.proposers.failed("")
 	again, err := client.Retry(log, []byte("two apples"), id)
@@ -175,7 +170,7 @@ func tour(client *Client, o options) error {
 		return fmt.Errorf("this should never happen: the same id got slot %d, then %d", slot, again)
 	}
 	address := client.proposers.addresses[client.proposers.at]
-	show(o, fmt.Sprintf("retried with the same id through %s: slot %d again", address, again), map[string]interface{}{"step": "retry", "slot": again})
+	show(o, fmt.Sprintf("retried with the same id through %s: slot %d again", address, again), map[string]any{"step": "retry", "slot": again})
 
 	want := []string{"two apples", "a pear", "three plums", "a fig"}
 	for _, value := range want[1:3] {
@@ -194,7 +189,7 @@ func tour(client *Client, o options) error {
 		return err
 	}
 	stopped := next
-	show(o, fmt.Sprintf("subscribed from slot %d: heard 2, then stopped at %d", slot, stopped), map[string]interface{}{"step": "subscribe", "next": stopped})
+	show(o, fmt.Sprintf("subscribed from slot %d: heard 2, then stopped at %d", slot, stopped), map[string]any{"step": "subscribe", "next": stopped})
 	if _, _, err := client.Propose(log, []byte(want[3])); err != nil {
 		return err
 	}
@@ -203,24 +198,19 @@ func tour(client *Client, o options) error {
 	if err := listen(len(want)); err != nil {
 		return err
 	}
-	if strings.Join(heard, ",") != strings.Join(want, ",") {
+	if !slices.Equal(heard, want) {
 		return fmt.Errorf("this should never happen: heard %v where %v was chosen", heard, want)
 	}
-	show(o, fmt.Sprintf("resumed from %d: heard the rest, each value once, in order", stopped), map[string]interface{}{"step": "resume", "next": next})
+	show(o, fmt.Sprintf("resumed from %d: heard the rest, each value once, in order", stopped), map[string]any{"step": "resume", "next": next})
 	return nil
 }
 
 // usageError is a command line that cannot be meant.
 type usageError struct{ error }
 
-func named(log string) string {
-	if log == "" {
-		return "default"
-	}
-	return log
-}
+func named(log string) string { return cmp.Or(log, "default") }
 
-func show(o options, text string, fields map[string]interface{}) {
+func show(o options, text string, fields map[string]any) {
 	if o.json {
 		line, err := json.Marshal(fields)
 		if err != nil {
@@ -236,12 +226,12 @@ func report(err error, o options) int {
 	if err == nil {
 		return 0
 	}
-	if wrong := (usageError{}); errors.As(err, &wrong) {
+	if _, wrong := errors.AsType[usageError](err); wrong {
 		fmt.Fprintln(os.Stderr, "synod-go-client:", err)
 		return exitUsage
 	}
-	var failed *Error
-	if !errors.As(err, &failed) {
+	failed, ok := errors.AsType[*Error](err)
+	if !ok {
 		fmt.Fprintln(os.Stderr, "synod-go-client:", err)
 		return exitRefused
 	}
@@ -251,8 +241,8 @@ func report(err error, o options) int {
 		hint = fmt.Sprintf("; try again with: retry --log %s --id %s VALUE", named(o.log), id)
 	}
 	if o.json {
-		fields := map[string]interface{}{"code": failed.Code.String(), "message": failed.Message, "outcome": failed.Outcome, "id": id}
-		line, _ := json.Marshal(map[string]interface{}{"error": fields})
+		fields := map[string]any{"code": failed.Code.String(), "message": failed.Message, "outcome": failed.Outcome, "id": id}
+		line, _ := json.Marshal(map[string]any{"error": fields})
 		fmt.Fprintln(os.Stderr, string(line))
 	} else {
 		fmt.Fprintf(os.Stderr, "synod-go-client: %s [%s, outcome %s%s]\n", failed.Message, failed.Code, failed.Outcome, hint)

@@ -15,7 +15,7 @@ import sys
 try:
     import grpc
 except ImportError:
-    sys.exit("acceptor.py: Python's grpc is not installed; on Debian: apt-get install python3-grpcio (and run it as /usr/bin/python3)")
+    sys.exit("acceptor.py: grpc is not installed; activate a virtual environment with requirements.txt, as README.md says")
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "generated"))
 try:
@@ -115,8 +115,8 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
     # ── learners ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
     async def Follow(self, requests, context):
-        requests = requests.__aiter__()
-        first = await requests.__anext__()
+        requests = aiter(requests)
+        first = await anext(requests)
         hello = first.hello
         await self.admit(hello.header, common.ROLE_LEARNER, context)
         follower = Follower(hello.values)
@@ -137,7 +137,7 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
             while True:
                 for message in frame.messages:
                     self.hear(follower, message)
-                frame = await requests.__anext__()
+                frame = await anext(requests)
         except StopAsyncIteration:
             follower.frames.put_nowait(None)
 

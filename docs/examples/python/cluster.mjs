@@ -14,7 +14,7 @@ const at = (path) => fileURLToPath(new URL(path, import.meta.url));
 const HELP = `node docs/examples/python/cluster.mjs [flags]: acceptors 1 and 2 of Synod and 3 in Python, 2 proposers, 2 learners
 
   --port-base N      as for npm start (default 7000)
-  --python COMMAND   a Python that has grpc (default /usr/bin/python3)
+  --python COMMAND   a Python that has grpc (default python3)
   --help             this text
 
 What it keeps is gone when it ends: the Python acceptor could not go on with it. Ctrl-C stops all.
@@ -23,7 +23,7 @@ What it keeps is gone when it ends: the Python acceptor could not go on with it.
 const { values: flags } = parseArgs({
   options: {
     'port-base': { type: 'string', default: '7000' },
-    python: { type: 'string', default: '/usr/bin/python3' },
+    python: { type: 'string', default: 'python3' },
     help: { type: 'boolean', default: false },
   },
 });

@@ -12,7 +12,7 @@ from pathlib import Path
 try:
     import grpc
 except ImportError:
-    sys.exit("example.py: Python's grpc is not installed; on Debian: apt-get install python3-grpcio (and run it as /usr/bin/python3)")
+    sys.exit("example.py: grpc is not installed; activate a virtual environment with requirements.txt, as README.md says")
 try:
     from client import Client, ProposalId, SynodError
 except ImportError as error:
@@ -85,7 +85,7 @@ def tour(client, args):
         if entry.slot == slots[-1]:
             break
     mine = [each for each in heard if each[0] in slots]
-    want = list(zip(slots, (b"two apples", b"a pear", b"three plums", b"a fig")))
+    want = list(zip(slots, (b"two apples", b"a pear", b"three plums", b"a fig"), strict=True))
     check(mine == want, f"heard {mine} where {want} was chosen")
     show(args, f"resumed from {next_slot}: heard the rest, each value once, in order", {"step": "resume", "slots": slots})
 

@@ -11,14 +11,15 @@ import { storeLog } from '../../../shared/kv/log.ts';
 import { WatchCreateRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { built, eventually, Harness, scratch } from '../../support/cluster.ts';
 import { describeWith, started } from '../../support/examples.ts';
-import type { Started, Tools } from '../../support/examples.ts';
-import { tools } from '../../support/interop.ts';
+import type { Started } from '../../support/examples.ts';
+import { tools } from '../../support/tools.ts';
+import type { Tools } from '../../support/tools.ts';
+import { buildJava } from '../../support/interop.ts';
 import { runOrThrow } from '../../support/run-or-throw.ts';
 import { utf8 } from '../../support/store.ts';
 import { until } from '../../support/until.ts';
 import { faultsOf } from '../clients/judge.ts';
 import type { Change, Line } from '../clients/judge.ts';
-import { etcdTools } from '../../support/etcd.ts';
 import { Peer } from '../../support/etcd-peer.ts';
 
 // Each client is fetched and compiled first.
@@ -36,7 +37,7 @@ const source = (name: string): string => join(import.meta.dirname, '../clients',
 
 const CLIENTS: Readonly<Record<string, Client>> = {
   'etcd3 for Node': {
-    tools: { missing: undefined },
+    tools: tools(),
     prepare: (folder) => {
       cpSync(source('etcd3'), folder, { recursive: true });
       runOrThrow('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: folder });
@@ -44,7 +45,7 @@ const CLIENTS: Readonly<Record<string, Client>> = {
     },
   },
   'client/v3 for Go': {
-    tools: etcdTools(),
+    tools: tools('go'),
     prepare: (folder) => {
       const program = join(folder, 'client');
       runOrThrow('go', ['build', '-o', program], { cwd: source('go'), env: { ...process.env, CGO_ENABLED: '0' } });
@@ -52,18 +53,15 @@ const CLIENTS: Readonly<Record<string, Client>> = {
     },
   },
   'etcd-client for Rust': {
-    tools: tools(['cargo', 'protoc'], 'cargo-web protobuf-compiler'),
+    tools: tools('cargo', 'protoc'),
     prepare: (folder) => {
       runOrThrow('cargo', ['build', '--locked', '--target-dir', folder, '--manifest-path', source('rust/Cargo.toml')]);
       return [join(folder, 'debug', 'client')];
     },
   },
   'jetcd for Java': {
-    tools: tools(['javac', 'mvn'], 'default-jdk-headless maven'),
-    prepare: (folder) => {
-      runOrThrow('mvn', ['-B', '-q', '-f', source('jetcd'), `-Dout=${folder}`, 'process-classes']);
-      return ['java', '-cp', `${join(folder, 'classes')}:${join(folder, 'dependency', '*')}`, 'Main'];
-    },
+    tools: tools('javac', 'mvn'),
+    prepare: (folder) => buildJava(source('jetcd'), folder, 'Main'),
   },
 };
 

@@ -1,17 +1,18 @@
 /**
  * Goal: the example client in Go compiles as it is, and does on a running cluster what its README says.
- * Method: compiled with Debian's Go and its packaged modules, offline, then run against real processes.
+ * Method: compiled with the modules of its go.mod, then run against real processes.
  */
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Harness, built, scratch } from '../../support/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { FakeLog, deadAddress, fakeLearner } from '../../support/fake-roles.ts';
-import { compileGo, describeWith, goTools, run } from '../../support/examples.ts';
+import { compileGo, describeWith, run } from '../../support/examples.ts';
+import { tools } from '../../support/tools.ts';
 
 // The compiler starts with the sources of gRPC.
 jest.setTimeout(300_000);
 
-describeWith(goTools(), 'the example client in Go', () => {
+describeWith(tools('go', 'protoc'), 'the example client in Go', () => {
   const { path, remove } = scratch();
   let program: string;
   let harness: Harness;

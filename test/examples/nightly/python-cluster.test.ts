@@ -20,12 +20,12 @@ import { accept, callAccept, callPrepare, prepare, proposer } from '../../suppor
 import { Harness, built, eventually, main, scratch } from '../../support/cluster.ts';
 import { readAll } from '../../support/load.ts';
 import { freePorts } from '../../support/ports.ts';
-import { describeWith, EXAMPLES, Python, pythonTools, run, started } from '../../support/examples.ts';
+import { describeWith, EXAMPLES, Python, run, started } from '../../support/examples.ts';
 import type { Started } from '../../support/examples.ts';
+import { tools } from '../../support/tools.ts';
 
 jest.setTimeout(120_000);
 
-const tools = pythonTools();
 let python: Python;
 
 /** example.py, but once a value is chosen it waits only a second for each further one. */
@@ -57,10 +57,10 @@ function startWithPython(flags: readonly string[], options: Partial<ClusterOptio
   });
 }
 
-describeWith(tools, 'a cluster with an acceptor in Python', () => {
+describeWith(tools('python3'), 'a cluster with an acceptor in Python', () => {
   beforeAll(async () => {
     await built();
-    python = new Python(tools.command);
+    python = new Python();
   });
   afterAll(() => {
     (python as Python | undefined)?.remove();
@@ -267,9 +267,9 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
   });
 });
 
-describeWith(tools, 'the example in Python', () => {
+describeWith(tools('python3'), 'the example in Python', () => {
   beforeAll(() => {
-    python = new Python(tools.command);
+    python = new Python();
   });
   afterAll(() => {
     (python as Python | undefined)?.remove();

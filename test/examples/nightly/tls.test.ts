@@ -9,7 +9,8 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { Harness, ROOT, built, scratch } from '../../support/cluster.ts';
 import { parsePage } from '../../support/markdown.ts';
-import { Python, compileGo, describeWith, goTools, pythonTools, run } from '../../support/examples.ts';
+import { Python, compileGo, describeWith, run } from '../../support/examples.ts';
+import { tools } from '../../support/tools.ts';
 
 // The compiler of Go starts with the sources of gRPC.
 jest.setTimeout(300_000);
@@ -42,10 +43,9 @@ async function expectTour(command: string, args: readonly string[], env: NodeJS.
   expect(plain.err).toContain('is TLS the same at both ends?');
 }
 
-const tools = pythonTools();
-describeWith(tools, 'the example client in Python, over TLS', () => {
+describeWith(tools('python3'), 'the example client in Python, over TLS', () => {
   test('makes its tour', async () => {
-    const python = new Python(tools.command);
+    const python = new Python();
     try {
       await expectTour(python.command, [python.script('example.py')], python.env);
     } finally {
@@ -54,7 +54,7 @@ describeWith(tools, 'the example client in Python, over TLS', () => {
   });
 });
 
-describeWith(goTools(), 'the example client in Go, over TLS', () => {
+describeWith(tools('go', 'protoc'), 'the example client in Go, over TLS', () => {
   test('makes its tour', async () => {
     const { path, remove } = scratch();
     try {

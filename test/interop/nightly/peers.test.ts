@@ -5,10 +5,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { describeWith, pythonTools, run } from '../../support/examples.ts';
-import type { Tools } from '../../support/examples.ts';
-import { Servers, tools, TRANSPORTS } from '../../support/interop.ts';
+import { describeWith, installPython, run } from '../../support/examples.ts';
+import { buildJava, Servers, TRANSPORTS } from '../../support/interop.ts';
 import { runOrThrow } from '../../support/run-or-throw.ts';
+import { tools } from '../../support/tools.ts';
+import type { Tools } from '../../support/tools.ts';
 
 // Some of the programs are compiled first.
 jest.setTimeout(900_000);
@@ -41,19 +42,20 @@ interface Peer {
 }
 
 const source = (name: string): string => join(import.meta.dirname, '../peers', name);
-const OPENSSL = tools(['openssl'], 'openssl');
-const python = pythonTools();
+const OPENSSL = tools('openssl');
 
 const PEERS: Readonly<Record<string, Peer>> = {
   grpcio: {
-    tools: { missing: python.missing ?? OPENSSL.missing },
+    tools: tools('python3', 'openssl'),
     prepare: (folder) => {
-      runOrThrow('protoc', [
+      const python = installPython(join(folder, 'venv'));
+      runOrThrow(python, [
+        ...['-m', 'grpc_tools.protoc'],
         `--proto_path=${join(import.meta.dirname, '..')}`,
         `--python_out=${folder}`,
         'interop.proto',
       ]);
-      return ['env', `PYTHONPATH=${folder}`, python.command, source('grpcio.py')];
+      return ['env', `PYTHONPATH=${folder}`, python, source('grpcio.py')];
     },
   },
   '@grpc/grpc-js': { tools: OPENSSL, prepare: () => [process.execPath, source('grpc-js.mjs')] },
@@ -68,18 +70,15 @@ const PEERS: Readonly<Record<string, Peer>> = {
 /** They take long to compile, so that only .ci/nightly sets SYNOD_INTEROP=all. */
 const COMPILED: Readonly<Record<string, Peer>> = {
   tonic: {
-    tools: tools(['cargo', 'openssl'], 'cargo-web openssl'),
+    tools: tools('cargo', 'openssl'),
     prepare: (folder) => {
       runOrThrow('cargo', ['build', '--locked', '--target-dir', folder, '--manifest-path', source('tonic/Cargo.toml')]);
       return [join(folder, 'debug', 'interop')];
     },
   },
   'grpc-java': {
-    tools: tools(['java', 'mvn', 'openssl'], 'default-jdk-headless maven openssl'),
-    prepare: (folder) => {
-      runOrThrow('mvn', ['-B', '-q', '-f', source('grpc-java'), `-Dout=${folder}`, 'process-classes']);
-      return ['java', '-cp', `${join(folder, 'classes')}:${join(folder, 'dependency', '*')}`, 'Peer'];
-    },
+    tools: tools('javac', 'mvn', 'openssl'),
+    prepare: (folder) => buildJava(source('grpc-java'), folder, 'Peer'),
   },
 };
 
@@ -115,7 +114,7 @@ for (const [name, peer] of Object.entries(peers))
     });
   });
 
-describeWith(tools(['h2load', 'openssl'], 'nghttp2-client openssl'), 'h2load', () => {
+describeWith(tools('h2load', 'openssl'), 'h2load', () => {
   const servers = new Servers();
   beforeAll(() => servers.start());
   afterAll(() => servers.stop());

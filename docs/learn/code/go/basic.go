@@ -63,8 +63,8 @@ func (p *Proposer) Propose(value string) *Message {
 }
 
 func (p *Proposer) Receive(from string, m Message) *Message {
-	if m.Kind == "rejected" && m.Ballot/10 > p.disk.Round {
-		p.disk.Round = m.Ballot / 10
+	if m.Kind == "rejected" {
+		p.disk.Round = max(p.disk.Round, m.Ballot/10)
 	}
 	if m.Kind != "promised" || m.Ballot != p.ballot {
 		return nil

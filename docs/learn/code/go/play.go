@@ -6,6 +6,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -56,7 +57,7 @@ func (s *scene) step(words []string) string {
 			s.start(who)
 		}
 	case "->":
-		for _, from := range strings.Split(who, ",") {
+		for from := range strings.SplitSeq(who, ",") {
 			s.deliver(from, strings.Split(words[2], ","), strings.Join(words[3:], " "))
 		}
 	case "-x":
@@ -89,12 +90,9 @@ func (s *scene) send(from string, m *Message) {
 }
 
 func (s *scene) answer(text string) {
-	for _, known := range s.answers {
-		if known == text {
-			return
-		}
+	if !slices.Contains(s.answers, text) {
+		s.answers = append(s.answers, text)
 	}
-	s.answers = append(s.answers, text)
 }
 
 func textOf(m Message) string {
@@ -116,7 +114,7 @@ func ballotText(ballot Ballot) string {
 // were right.
 func play(script string) bool {
 	s := newScene()
-	for _, line := range strings.Split(strings.TrimSpace(script), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
 		if strings.HasPrefix(line, "# ") {
 			s = newScene()
 		}

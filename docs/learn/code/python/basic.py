@@ -3,7 +3,6 @@ has one. The network may lose, delay and duplicate messages, and any node may re
 
 from collections import defaultdict, namedtuple
 from dataclasses import dataclass
-from typing import Optional
 
 ACCEPTORS = 3
 MAJORITY = ACCEPTORS // 2 + 1
@@ -18,7 +17,7 @@ class Disk:
     """All that survives a restart. It is written before the answer leaves."""
 
     promised: int = 0
-    vote: Optional[Vote] = None
+    vote: Vote | None = None
     round: int = 0
 
 

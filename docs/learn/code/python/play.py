@@ -94,4 +94,4 @@ def play(script):
 
 if __name__ == "__main__":
     path = Path(sys.argv[1]) if len(sys.argv) > 1 else STORY
-    sys.exit(0 if play(path.read_text(encoding="utf-8")) else 1)
+    sys.exit(0 if play(path.read_text()) else 1)
