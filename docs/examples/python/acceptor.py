@@ -43,7 +43,7 @@ SERVER_OPTIONS = [
 ]
 CHANNEL_OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.max_reconnect_backoff_ms", 1_000)]
 # What members show one another with each call.
-SECRET = os.environ["SYNOD_SECRET"]
+SECRET = os.environ.get("SYNOD_SECRET", "")
 SHOWN = (("synod-secret", SECRET),)
 
 
@@ -297,6 +297,8 @@ def parse(argv):
     args, _ = parser.parse_known_args(argv)
     if args.id not in args.acceptors:
         parser.error(f"--id {args.id} is not among --acceptors {sorted(args.acceptors)}")
+    if not SECRET:
+        parser.error("SYNOD_SECRET must hold the secret of the cluster's members")
     return args
 
 

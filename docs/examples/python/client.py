@@ -10,9 +10,8 @@ import sys
 import time
 from dataclasses import dataclass, field
 
-# Without these, gRPC hangs in a process that was forked after its first call. They count only before grpc is first imported.
+# gRPC asks for this in a process that forks after its first call. It counts only before grpc is first imported.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "1")
-os.environ.setdefault("GRPC_POLL_STRATEGY", "poll")
 import grpc  # noqa: E402
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "generated"))

@@ -125,6 +125,29 @@ describeWith(tools('python3'), 'a cluster with an acceptor in Python', () => {
       expect((await values('default'))[0]).toEqual(['plain']);
     });
 
+    test('a fork is another client: it connects anew, and opens a session under a client id of its own (R12)', async () => {
+      const script = `
+import os, sys, client
+mine = client.Client(sys.argv[1].split(","), [], timeout=300, attempt=300)
+def propose(value):
+    print(mine.propose("fork", value)[1].client.hex(), flush=True)
+propose(b"before")
+if os.fork() == 0:
+    propose(b"child")
+    os._exit(0)
+os.wait()
+propose(b"parent")
+`;
+      // Python warns of every fork of a process with threads, and gRPC has some.
+      const args = ['-W', 'ignore:This process', '-c', script, harness.cluster.addresses('proposer').join()];
+      const { code, out, err } = await run(python.command, args, importing());
+      expect({ code, err }).toEqual({ code: 0, err: '' });
+      const [before, child, parent] = out.split('\n');
+      expect(parent).toBe(before);
+      expect(child).not.toBe(before);
+      expect((await values('fork'))[0]).toEqual(['before', 'child', 'parent']);
+    });
+
     test('with a Synod acceptor killed, proposals are chosen by the Python votes, and every learner learns them', async () => {
       await harness.end('acceptor', 1);
       const lines = await printed('propose', '--log', 'two-left', 'a', 'b', 'c');
@@ -321,25 +344,6 @@ for accepted in (True, False):
     expect({ code, said: out.split('\n'), err }).toEqual({ code: 0, said, err: '' });
   });
 
-  test('a fork is another client: it connects anew, and opens a session under a client id of its own (R12)', async () => {
-    const script = `
-import os, types, client
-def opens(self, what, timeout, once):
-    return types.SimpleNamespace(session=0, window=8)
-client.Members.call = opens
-mine = client.Client(["127.0.0.1:1"], ["127.0.0.1:1"])
-before = mine._session("a").client
-assert mine._session("a").client == before
-stub = mine.proposers.current[0]
-if os.fork() == 0:
-    os._exit(0 if mine._session("a").client != before and mine.proposers.current[0] is not stub else 1)
-status = os.wait()[1]
-print("own" if status == 0 else "shared", "kept" if mine._session("a").client == before else "lost")
-`;
-    const { code, out, err } = await run(python.command, ['-c', script], importing());
-    expect({ code, out: out.trim(), err }).toEqual({ code: 0, out: 'own kept', err: '' });
-  });
-
   test('says what to do where the code of the protocol was not made', async () => {
     const { path, remove } = scratch();
     try {
@@ -352,6 +356,13 @@ print("own" if status == 0 else "shared", "kept" if mine._session("a").client ==
     } finally {
       remove();
     }
+  });
+
+  test('acceptor.py refuses to run without the secret', async () => {
+    const flags = ['--id', '1', '--cluster', 'test', '--listen', '127.0.0.1:0', '--acceptors', '1=127.0.0.1:0'];
+    const { ended, said } = python.start('acceptor.py', flags);
+    expect(await ended).toBe(2);
+    expect(said()).toContain('SYNOD_SECRET');
   });
 
   test.each(['example.py', 'acceptor.py'])('%s has help with an example', async (script) => {
