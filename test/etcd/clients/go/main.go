@@ -161,8 +161,7 @@ func lead(who string) {
 	})
 }
 
-func watch(revision int64, done func()) {
-	defer done()
+func watch(revision int64) {
 	for answer := range client.Watch(ctx, prefix+"kv/", clientv3.WithPrefix(), clientv3.WithRev(revision)) {
 		if err := answer.Err(); err != nil {
 			log.Fatal(err)
@@ -194,19 +193,15 @@ func main() {
 		isOver.Store(true)
 	}()
 	var watched, working sync.WaitGroup
-	watched.Add(1)
-	go watch(write(prefix+"kv/begin", ""), watched.Done)
+	begin := write(prefix+"kv/begin", "")
+	watched.Go(func() { watch(begin) })
 	keepLease()
 	for _, work := range []func(){
 		putAndDelete, count, count,
 		func() { lock("a") }, func() { lock("b") },
 		func() { lead("a") }, func() { lead("b") },
 	} {
-		working.Add(1)
-		go func() {
-			defer working.Done()
-			work()
-		}()
+		working.Go(work)
 	}
 	working.Wait()
 	write(prefix+"kv/end", "")

@@ -1,7 +1,6 @@
 //! Uses a store through etcd-client, as judge.ts says.
 
 use std::fmt::Display;
-use std::future::Future;
 use std::io::{Read, stdin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

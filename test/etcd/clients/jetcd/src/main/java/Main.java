@@ -1,5 +1,7 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import module java.base;
+
 import io.etcd.jetcd.ByteSequence;
 import io.etcd.jetcd.Client;
 import io.etcd.jetcd.KeyValue;
@@ -12,13 +14,6 @@ import io.etcd.jetcd.options.PutOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.watch.WatchEvent;
 import io.grpc.stub.StreamObserver;
-import java.io.OutputStream;
-import java.util.List;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.ExecutionException;
-import java.util.function.Supplier;
-import java.util.stream.Stream;
 
 /** Uses a store through jetcd, as judge.ts says. */
 public final class Main {
@@ -79,7 +74,7 @@ public final class Main {
       String key = prefix + "kv/" + i;
       write(key, "value " + i, PutOption.DEFAULT);
       List<KeyValue> found = read(key);
-      String value = found.isEmpty() ? null : found.get(0).getValue().toString(UTF_8);
+      String value = found.isEmpty() ? null : found.getFirst().getValue().toString(UTF_8);
       System.out.printf("{\"did\":\"read\",\"key\":\"%s\",\"value\":%s}%n", key, quoted(value));
       if (i % 2 == 0) {
         var answer = persist(() -> client.getKVClient().delete(bytes(key)));
@@ -94,8 +89,8 @@ public final class Main {
     String key = prefix + "kv/counter";
     while (!isOver) {
       List<KeyValue> found = read(key);
-      long last = found.isEmpty() ? 0 : Long.parseLong(found.get(0).getValue().toString(UTF_8));
-      long revision = found.isEmpty() ? 0 : found.get(0).getModRevision();
+      long last = found.isEmpty() ? 0 : Long.parseLong(found.getFirst().getValue().toString(UTF_8));
+      long revision = found.isEmpty() ? 0 : found.getFirst().getModRevision();
       String value = Long.toString(last + 1);
       var isSame = new Cmp(bytes(key), Cmp.Op.EQUAL, CmpTarget.modRevision(revision));
       var put = Op.put(bytes(key), bytes(value), PutOption.DEFAULT);
@@ -111,7 +106,7 @@ public final class Main {
     client.getLeaseClient().keepAlive(lease, new StreamObserver<LeaseKeepAliveResponse>() {
       @Override
       public void onNext(LeaseKeepAliveResponse answer) {
-        System.out.println("{\"did\":\"renewed\"}");
+        IO.println("{\"did\":\"renewed\"}");
       }
 
       /** The client goes on by itself. */
@@ -140,7 +135,7 @@ public final class Main {
         System.err.println(error.getMessage());
       }
       // This also gives back what a failed call left.
-      persist(() -> client.getLeaseClient().revoke(lease).handle((answer, error) -> {
+      persist(() -> client.getLeaseClient().revoke(lease).handle((_, error) -> {
         if (error == null || error.getMessage().contains("lease not found")) return null;
         throw new IllegalStateException(error);
       }));
@@ -179,31 +174,27 @@ public final class Main {
   }
 
   private static Thread start(Work work) {
-    var thread = new Thread(() -> {
+    return Thread.ofVirtual().start(() -> {
       try {
         work.run();
       } catch (InterruptedException error) {
         throw new IllegalStateException(error);
       }
     });
-    thread.start();
-    return thread;
   }
 
-  public static void main(String[] arguments) throws Exception {
+  static void main(String[] arguments) throws Exception {
     String[] addresses = Stream.of(arguments[0].split(",")).map(address -> "http://" + address).toArray(String[]::new);
     client = Client.builder().endpoints(addresses).build();
     prefix = arguments[1];
-    var input = new Thread(() -> {
+    Thread.ofPlatform().daemon().start(() -> {
       try {
         System.in.transferTo(OutputStream.nullOutputStream());
-      } catch (java.io.IOException error) {
+      } catch (IOException error) {
         System.err.println(error.getMessage());
       }
       isOver = true;
     });
-    input.setDaemon(true);
-    input.start();
 
     var watched = watch(write(prefix + "kv/begin", "", PutOption.DEFAULT));
     keepLease();
