@@ -1,3 +1,5 @@
+import module java.base;
+
 import com.google.gson.Gson;
 import com.google.protobuf.ByteString;
 import grpc.testing.Interop.EchoStatus;
@@ -18,14 +20,6 @@ import io.grpc.StatusException;
 import io.grpc.TlsChannelCredentials;
 import io.grpc.stub.BlockingClientCall;
 import io.grpc.stub.MetadataUtils;
-import java.io.File;
-import java.util.ArrayList;
-import java.util.HexFormat;
-import java.util.List;
-import java.util.Map;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicReference;
-import java.util.stream.StreamSupport;
 
 /**
  * Calls the interop service with grpc-java. Arguments: the deed, the address, and for TLS the certificate to trust. Prints what came of it
@@ -46,13 +40,13 @@ public final class Peer {
     this.service = service;
   }
 
-  public static void main(String[] args) throws Exception {
+  static void main(String[] args) throws Exception {
     ChannelCredentials trust =
         args.length < 3
             ? InsecureChannelCredentials.create()
             : TlsChannelCredentials.newBuilder().trustManager(new File(args[2])).build();
     ManagedChannel channel = Grpc.newChannelBuilder(args[1], trust).build();
-    System.out.println(new Gson().toJson(new Peer(TestServiceGrpc.newBlockingV2Stub(channel)).does(args[0])));
+    IO.println(new Gson().toJson(new Peer(TestServiceGrpc.newBlockingV2Stub(channel)).does(args[0])));
     channel.shutdownNow().awaitTermination(1, TimeUnit.MINUTES);
   }
 
