@@ -4,7 +4,7 @@
  * comparison would say little.
  */
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Prng } from '../support/prng.ts';
 import { isLinearizable, playsCounter, playsDecree, playsLog } from './brute.ts';
 import { check } from './check.ts';
@@ -108,13 +108,13 @@ function hurtCounter(history: readonly Recorded<CounterOp>[], random: Prng): Rec
 }
 
 /** Compares on many histories; returns how many were linearizable. */
-function compare<Op>(
+async function compare<Op>(
   make: (random: Prng) => readonly Recorded<Op>[],
   hurt: (history: readonly Recorded<Op>[], random: Prng) => readonly Recorded<Op>[],
   verdicts: (history: readonly Recorded<Op>[]) => { readonly checker: boolean; readonly definition: boolean },
-): number {
+): Promise<number> {
   let right = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 31 }), fc.integer({ min: 0, max: HURTS_MAX }), (seed, hurts) => {
       const random = new Prng(seed);
       let history = make(random);
@@ -129,8 +129,8 @@ function compare<Op>(
 }
 
 describe('the checker says what the definition says', () => {
-  test('of logs', () => {
-    const right = compare(logHistory, hurtLog, (history) => ({
+  test('of logs', async () => {
+    const right = await compare(logHistory, hurtLog, (history) => ({
       checker: check(logModel(), placed(history)).kind === 'linearizable',
       definition: isLinearizable(history, playsLog(SLOTS_MAX + 1)),
     }));
@@ -138,8 +138,8 @@ describe('the checker says what the definition says', () => {
     expect(right).toBeLessThan((3 * RUNS) / 4);
   });
 
-  test('of decrees', () => {
-    const right = compare(decreeHistory, hurtDecree, (history) => ({
+  test('of decrees', async () => {
+    const right = await compare(decreeHistory, hurtDecree, (history) => ({
       checker: check(DECREE, history).kind === 'linearizable',
       definition: isLinearizable(history, playsDecree),
     }));
@@ -147,8 +147,8 @@ describe('the checker says what the definition says', () => {
     expect(right).toBeLessThan((3 * RUNS) / 4);
   });
 
-  test('of counters', () => {
-    const right = compare(counterHistory, hurtCounter, (history) => ({
+  test('of counters', async () => {
+    const right = await compare(counterHistory, hurtCounter, (history) => ({
       checker: check(counterModel(history), history).kind === 'linearizable',
       definition: isLinearizable(history, playsCounter),
     }));
@@ -156,8 +156,8 @@ describe('the checker says what the definition says', () => {
     expect(right).toBeLessThan((3 * RUNS) / 4);
   });
 
-  test('and a checker that forgets real time is found out by the same comparison', () => {
-    expect(() =>
+  test('and a checker that forgets real time is found out by the same comparison', async () => {
+    await expect(
       compare(logHistory, hurtLog, (history) => ({
         checker:
           check(
@@ -166,6 +166,6 @@ describe('the checker says what the definition says', () => {
           ).kind === 'linearizable',
         definition: isLinearizable(history, playsLog(SLOTS_MAX + 1)),
       })),
-    ).toThrow('Property failed');
+    ).rejects.toThrow('Property failed');
   });
 });

@@ -1,6 +1,6 @@
 // Goal: a batch is its list of values, whatever is cut and joined, and short byte strings mean the same as arrays. Method: random ones against arrays; damaged bytes.
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Batch, bytesEqual } from '../../../shared/base/batch.ts';
 import {
   briefBytes,
@@ -23,8 +23,8 @@ const values = fc.array(value, { maxLength: 12 });
 const lists = (of: readonly Uint8Array[]): number[][] => of.map((v) => [...v]);
 
 describe('a batch', () => {
-  test('gives back the values that it was made of, empty ones included', () => {
-    fc.assert(
+  test('gives back the values that it was made of, empty ones included', async () => {
+    await fc.assert(
       fc.property(values, (of) => {
         const batch = Batch.of(of);
         expect([batch.count, lists(batch.values())]).toEqual([of.length, lists(of)]);
@@ -33,16 +33,16 @@ describe('a batch', () => {
     );
   });
 
-  test('is the protobuf message that it says it is', () => {
-    fc.assert(
+  test('is the protobuf message that it says it is', async () => {
+    await fc.assert(
       fc.property(values, (of) => {
         expect(lists(Values.decode(Batch.of(of).bytes).value)).toEqual(lists(of));
       }),
     );
   });
 
-  test('is cut and joined like an array', () => {
-    fc.assert(
+  test('is cut and joined like an array', async () => {
+    await fc.assert(
       fc.property(values, fc.nat(12), fc.nat(12), (of, a, b) => {
         const [from, to] = [Math.min(a, of.length), Math.min(b, of.length)];
         const batch = Batch.of(of);
@@ -58,8 +58,8 @@ describe('a batch', () => {
     );
   });
 
-  test('is refused when its bytes are not so many whole values', () => {
-    fc.assert(
+  test('is refused when its bytes are not so many whole values', async () => {
+    await fc.assert(
       fc.property(fc.array(value, { minLength: 1, maxLength: 6 }), fc.nat(), (of, at) => {
         const { bytes } = Batch.of(of);
         expect(() => Batch.from(bytes, of.length + 1)).toThrow(
@@ -78,8 +78,8 @@ describe('a batch', () => {
 });
 
 describe('small things', () => {
-  test('bytes are equal when they are the same, byte for byte', () => {
-    fc.assert(
+  test('bytes are equal when they are the same, byte for byte', async () => {
+    await fc.assert(
       fc.property(value, value, (a, b) => {
         expect(bytesEqual(a, b)).toBe(Buffer.compare(a, b) === 0);
         expect(bytesEqual(a, Uint8Array.from(a))).toBe(true);
@@ -128,9 +128,9 @@ describe('small things', () => {
   });
 });
 
-test('byte strings that share a block do not overlap', () => {
+test('byte strings that share a block do not overlap', async () => {
   const lengths = fc.array(fc.nat({ max: 5_000 }), { maxLength: 100 });
-  fc.assert(
+  await fc.assert(
     fc.property(lengths, (all) => {
       const made = all.map((length, at) => briefBytes(length).fill(at));
       for (const [at, bytes] of made.entries()) expect([...new Set(bytes)]).toEqual(bytes.length === 0 ? [] : [at]);
@@ -141,9 +141,9 @@ test('byte strings that share a block do not overlap', () => {
   );
 });
 
-test('texts are ordered like the bytes that they stand for', () => {
+test('texts are ordered like the bytes that they stand for', async () => {
   const bytes = fc.uint8Array({ maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, (a, b) => {
       const [x, y] = [textOfBytes(a), textOfBytes(b)];
       expect(Math.sign(Buffer.compare(a, b))).toBe(x < y ? -1 : x > y ? 1 : 0);
@@ -153,8 +153,8 @@ test('texts are ordered like the bytes that they stand for', () => {
   expect(textOfBytes(long)).toBe(long.toString('latin1'));
 });
 
-test('numbers are written in the order of their bytes', () => {
-  fc.assert(
+test('numbers are written in the order of their bytes', async () => {
+  await fc.assert(
     fc.property(fc.maxSafeNat(), (n) => {
       const bytes = new Uint8Array(10);
       putNumber(bytes, 1, n);

@@ -1,7 +1,7 @@
 // Goal: RangeMap says for every slot what an array of slots says. Method: random programs against that array.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RangeMap } from '../../../shared/base/range-map.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
@@ -58,34 +58,37 @@ function slots(map: RangeMap<Piece>): (string | undefined)[] {
 }
 
 describe('a range map', () => {
-  test.each([1, 2, 3, 512])('holds for every slot what was set there last, in chunks of %i ranges', (chunkMax) => {
-    fc.assert(
-      fc.property(fc.array(command, { maxLength: 30 }), slot, slot, (commands, a, b) => {
-        const map = new RangeMap<Piece>(cut, chunkMax);
-        const model = new Array<string | undefined>(SLOTS).fill(undefined);
-        commands.forEach((c, i) => run(map, model, c, String.fromCharCode(97 + (i % 26))));
-        expect(slots(map)).toEqual(model);
-        expect(map.size).toBe([...map].length);
-        expect([...map.from(a)]).toEqual([...map].filter(({ to }) => to > a));
-        const held = model.flatMap((name, i) => (name === undefined ? [] : [i]));
-        expect([map.first, map.end]).toEqual([
-          held[0],
-          held.length === 0 ? undefined : (held[held.length - 1] ?? 0) + 1,
-        ]);
-        expect(model.map((_, i) => map.rangeAt(i)?.value.name)).toEqual(model);
-        const inside = new Array<string | undefined>(SLOTS).fill(undefined);
-        for (const r of map.within(a, b)) {
-          expect([r.value.first, r.value.count, r.from >= a, r.to <= b]).toEqual([r.from, r.to - r.from, true, true]);
-          inside.fill(r.value.name, r.from, r.to);
-        }
-        expect(inside).toEqual(model.map((name, i) => (i >= a && i < b ? name : undefined)));
-        const free = map.gaps(a, b).flatMap(({ from, to }) => Array.from({ length: to - from }, (_, i) => from + i));
-        expect(free).toEqual(
-          Array.from({ length: SLOTS + 1 }, (_, i) => i).filter((i) => i >= a && i < b && model[i] === undefined),
-        );
-      }),
-    );
-  });
+  test.each([1, 2, 3, 512])(
+    'holds for every slot what was set there last, in chunks of %i ranges',
+    async (chunkMax) => {
+      await fc.assert(
+        fc.property(fc.array(command, { maxLength: 30 }), slot, slot, (commands, a, b) => {
+          const map = new RangeMap<Piece>(cut, chunkMax);
+          const model = new Array<string | undefined>(SLOTS).fill(undefined);
+          commands.forEach((c, i) => run(map, model, c, String.fromCharCode(97 + (i % 26))));
+          expect(slots(map)).toEqual(model);
+          expect(map.size).toBe([...map].length);
+          expect([...map.from(a)]).toEqual([...map].filter(({ to }) => to > a));
+          const held = model.flatMap((name, i) => (name === undefined ? [] : [i]));
+          expect([map.first, map.end]).toEqual([
+            held[0],
+            held.length === 0 ? undefined : (held[held.length - 1] ?? 0) + 1,
+          ]);
+          expect(model.map((_, i) => map.rangeAt(i)?.value.name)).toEqual(model);
+          const inside = new Array<string | undefined>(SLOTS).fill(undefined);
+          for (const r of map.within(a, b)) {
+            expect([r.value.first, r.value.count, r.from >= a, r.to <= b]).toEqual([r.from, r.to - r.from, true, true]);
+            inside.fill(r.value.name, r.from, r.to);
+          }
+          expect(inside).toEqual(model.map((name, i) => (i >= a && i < b ? name : undefined)));
+          const free = map.gaps(a, b).flatMap(({ from, to }) => Array.from({ length: to - from }, (_, i) => from + i));
+          expect(free).toEqual(
+            Array.from({ length: SLOTS + 1 }, (_, i) => i).filter((i) => i >= a && i < b && model[i] === undefined),
+          );
+        }),
+      );
+    },
+  );
 
   test('stays right over long use from the front and at the end', () => {
     const map = new RangeMap<Piece>(cut);

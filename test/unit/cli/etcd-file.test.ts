@@ -6,7 +6,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   BRANCH,
   checksumOf,
@@ -67,9 +67,9 @@ const anyValue = fc
 const anyPair = fc.record({ key: anyKey, value: anyValue });
 
 describe('sorting', () => {
-  test('is stable, can be repeated and leaves no file, however little memory it has', () => {
+  test('is stable, can be repeated and leaves no file, however little memory it has', async () => {
     const anyLimits = fc.record({ runBytes: fc.nat(200_000), runs: fc.integer({ min: 2, max: 4 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyPair, { size: 'medium' }), anyLimits, (pairs, limits) => {
         const sorter = new Sorter(folder, limits);
         for (const { key, value } of pairs) sorter.add(key, value);
@@ -86,12 +86,12 @@ describe('sorting', () => {
   });
 });
 
-test('buckets are read as they were written, in trees of any depth', () => {
+test('buckets are read as they were written, in trees of any depth', async () => {
   // Long keys make deep trees of few entries.
   const anyBucket = fc
     .tuple(fc.uniqueArray(anyPair, { selector: ({ key }) => key, size: 'medium' }), fc.nat(2_000))
     .map(([pairs, length]) => pairs.map(({ key, value }) => ({ key: key + '.'.repeat(length), value })).sort(byKey));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(fc.constantFrom('a', 'ab', 'b'), anyBucket), (buckets) => {
       const reader = new BboltReader(sourceOf(fileOf(buckets)));
       for (const [name, pairs] of Object.entries(buckets))
@@ -105,7 +105,7 @@ test('a history is read as the last version of each key that is not deleted, in 
   const anyChange = fc.record({ key: anyKey, value: fc.option(anyValue, { freq: 3 }) });
   const anyTransaction = fc.uniqueArray(anyChange, { selector: ({ key }) => key, minLength: 1, maxLength: 5 });
   await fc.assert(
-    fc.asyncProperty(fc.array(anyTransaction, { size: 'medium' }), async (history) => {
+    fc.property(fc.array(anyTransaction, { size: 'medium' }), async (history) => {
       const state = new Map<string, KeyValue>();
       const entries = history.flatMap((changes, at) =>
         changes.map(({ key, value }, sub): Pair => {

@@ -1,6 +1,6 @@
 // Goal: the hand-written codec of Entry speaks protobuf. Method: the same entries through protobufjs, and damaged bytes.
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -46,8 +46,8 @@ function refusalOf(bytes: readonly number[]): string {
 describe('the entry codec', () => {
   const type = protobuf.loadSync('proto/synod/v1/values.proto').lookupType('synod.v1.Entry');
 
-  test('writes the bytes that a protobuf library writes, defaults left out', () => {
-    fc.assert(
+  test('writes the bytes that a protobuf library writes, defaults left out', async () => {
+    await fc.assert(
       fc.property(entries, (entry) => {
         const fields: Record<string, unknown> = { kind: KINDS[entry.kind] };
         if (entry.kind !== 'no-op') fields.client = Buffer.from(entry.client, 'hex');
@@ -61,8 +61,8 @@ describe('the entry codec', () => {
     );
   });
 
-  test('reads back what it wrote', () => {
-    fc.assert(
+  test('reads back what it wrote', async () => {
+    await fc.assert(
       fc.property(entries, (entry) => {
         expect(decodeEntry(encodeEntry(entry))).toEqual(entry);
       }),
@@ -114,8 +114,8 @@ describe('the entry codec', () => {
 });
 
 describe('the id of an entry', () => {
-  test('is read out of its first bytes, whatever comes after them', () => {
-    fc.assert(
+  test('is read out of its first bytes, whatever comes after them', async () => {
+    await fc.assert(
       fc.property(entries, (entry) => {
         const head = new Uint8Array(ENTRY_ID_BYTES);
         head.set(encodeEntry(entry).subarray(0, ENTRY_ID_BYTES));
@@ -137,8 +137,8 @@ describe('the id of an entry', () => {
   });
 });
 
-test('commands that are encoded together are the batch of each by itself', () => {
-  fc.assert(
+test('commands that are encoded together are the batch of each by itself', async () => {
+  await fc.assert(
     fc.property(client, fc.nat(20_000), fc.array(payload, { maxLength: 200 }), (id, acknowledged, payloads) => {
       const place = { client: id, session: 7, sequence: acknowledged + 1, acknowledged };
       const each = payloads.map((bytes, at) =>

@@ -1,7 +1,7 @@
 // Goal: R12, sentence by sentence. Method: entries applied by hand, then properties over random logs against a model that
 // keeps everything for ever.
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
@@ -324,9 +324,9 @@ function clientOf(n: number): string {
 }
 
 describe('over any log', () => {
-  test('no number takes effect twice, and a duplicate names the slot of the effect', () => {
+  test('no number takes effect twice, and a duplicate names the slot of the effect', async () => {
     let duplicates = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(logs, (log) => {
         const sessions = new Sessions(LIMITS_SMALL);
         const effects = new Map<string, number>();
@@ -351,18 +351,18 @@ describe('over any log', () => {
     expect(duplicates).toBeGreaterThan(100);
   });
 
-  test('negative control: without the table the same logs give a number two effects', () => {
-    const twice = fc.check(
+  test('negative control: without the table the same logs give a number two effects', async () => {
+    const once = fc.assert(
       fc.property(logs, (log) => {
         const ids = log.flatMap((e) => (e.kind === 'command' ? [`${e.client}/${e.session}/${e.sequence}`] : []));
         return new Set(ids).size === ids.length;
       }),
     );
-    expect(twice.failed).toBe(true);
+    await expect(once).rejects.toThrow('Property failed');
   });
 
-  test('lookup foretells what apply does', () => {
-    fc.assert(
+  test('lookup foretells what apply does', async () => {
+    await fc.assert(
       fc.property(logs, (log) => {
         const sessions = new Sessions(LIMITS_SMALL);
         log.forEach((entry, slot) => {
@@ -379,8 +379,8 @@ describe('over any log', () => {
     );
   });
 
-  test('a table that was exported and imported, whole or by rows, goes on as if nothing had happened', () => {
-    fc.assert(
+  test('a table that was exported and imported, whole or by rows, goes on as if nothing had happened', async () => {
+    await fc.assert(
       fc.property(logs, fc.nat(120), (log, at) => {
         const whole = new Sessions(LIMITS_SMALL);
         const copies: Sessions[] = [];
@@ -404,9 +404,9 @@ describe('over any log', () => {
     );
   });
 
-  test('the fingerprint is that of the state, whenever it was asked for, and differs where the state does', () => {
+  test('the fingerprint is that of the state, whenever it was asked for, and differs where the state does', async () => {
     const seen = new Map<string, string>();
-    fc.assert(
+    await fc.assert(
       fc.property(logs, fc.integer({ min: 1, max: 9 }), (log, every) => {
         const asked = new Sessions(LIMITS_SMALL);
         const never = new Sessions(LIMITS_SMALL);
@@ -425,8 +425,8 @@ describe('over any log', () => {
     expect(seen.size).toBeGreaterThan(20);
   });
 
-  test('what changed since a slot is what usedSince and onExpired tell', () => {
-    fc.assert(
+  test('what changed since a slot is what usedSince and onExpired tell', async () => {
+    await fc.assert(
       fc.property(logs, fc.nat(100), (log, since) => {
         const sessions = new Sessions(LIMITS_SMALL);
         const rows = new Map<string, Uint8Array>();

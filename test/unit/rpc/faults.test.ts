@@ -3,7 +3,7 @@
  * Method: the table, a lane and a call alone, on a clock and with chance that the test drives.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Prng } from '../../support/prng.ts';
 import { JudgedCall } from '../../../shared/rpc/faults/judged-call.ts';
 import type { Lane } from '../../../shared/rpc/faults/lane.ts';
@@ -231,7 +231,7 @@ describe('one way of a call', () => {
     expect([paid, ends]).toEqual([1, 0]);
   });
 
-  test('whatever the faults are, what is heard is a prefix of what was said, in order', () => {
+  test('whatever the faults are, what is heard is a prefix of what was said, in order', async () => {
     const step = fc.oneof(
       fc.constant('say' as const),
       fc.constant('heal' as const),
@@ -246,7 +246,7 @@ describe('one way of a call', () => {
     );
     let prefixes = 0;
     let losses = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), fc.nat(), (steps, seed) => {
         const time = new ManualClock();
         const faults = new FaultTable(time, new Prng(seed));

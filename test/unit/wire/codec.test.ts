@@ -3,7 +3,7 @@
  * crash. Method: round trips of every domain message, a table of refusals, and frames with damaged bytes.
  */
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
@@ -601,11 +601,11 @@ describe('damaged bytes are a message or a refusal, never a crash', () => {
     ['a vote in the journal', (b) => decodeRecord(b), encodeRecord(records[2] as AcceptorRecord)],
     ['random bytes', (b) => acceptor.decodeSessionRequest(b), Buffer.alloc(64, 0x12)],
   ];
-  test.each(doors)('%s', (_, door, good) => {
+  test.each(doors)('%s', async (_, door, good) => {
     let refused = 0;
     const change = fc.record({ at: fc.nat(good.length - 1), byte: fc.integer({ min: 0, max: 255 }) });
     const damage = fc.tuple(fc.array(change, { minLength: 1, maxLength: 4 }), fc.nat(good.length));
-    fc.assert(
+    await fc.assert(
       fc.property(damage, ([changes, cut]) => {
         const bytes = Buffer.from(good.subarray(0, cut % 3 === 0 ? cut : good.length));
         for (const { at, byte } of changes) if (at < bytes.length) bytes[at] = byte;
