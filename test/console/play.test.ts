@@ -208,7 +208,8 @@ test('a tour takes one step for a double click on Next, all its statements hold,
 
   const other = await openTab(browser, url, { ...SMALL, locale: 'zh-CN' });
   await other.page.getByText('l2 一个也不知道。').waitFor();
-  expect(await other.page.locator('.pl-chart').first().innerText()).toMatch(/已获知 .*槽位 1/);
+  // Learners at which nobody waits may hear of both slots in one batch.
+  expect(await other.page.locator('.pl-chart').first().innerText()).toMatch(/已获知 .*槽位 (0–)?1/);
   expect(await barriersOf(other.page)).toEqual([]);
   expect([...troubles, ...other.troubles]).toEqual([]);
 });
