@@ -123,7 +123,8 @@ const INTERNAL: number = STATUS.INTERNAL;
 const FAULTS: readonly number[] = [INTERNAL, STATUS.UNKNOWN, STATUS.DATA_LOSS];
 
 /** What etcd, too, says with the status UNKNOWN. */
-const AS_ETCD = /^(?:election: not? leader|mutex: session is expired|"leader" field must be provided)$/;
+const AS_ETCD =
+  /^(?:election: not? leader|mutex: session is expired|"leader" field must be provided|bcrypt: password length exceeds 72 bytes)$/;
 
 /** Why no server should answer so; undefined if it may. */
 export function faultIn({ method }: Attack, answer: Answer | undefined): string | undefined {
