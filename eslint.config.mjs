@@ -91,6 +91,8 @@ export default defineConfig(
       '@typescript-eslint/non-nullable-type-assertion-style': 'off',
       // process.env['NAME'], which the compiler asks for where keys are not known.
       '@typescript-eslint/dot-notation': 'off',
+      // Signatures state their types, also where the compiler could infer them.
+      '@typescript-eslint/no-unnecessary-type-annotations': 'off',
       eqeqeq: 'error',
       'no-console': 'error',
     },

@@ -7,7 +7,7 @@
  * The peer may not push streams. grpc-js allows them and does not listen to them, so the error of one would end this process.
  */
 import http2 from 'node:http2';
-import type { ClientHttp2Session, ClientSessionOptions, IncomingHttpHeaders } from 'node:http2';
+import type { ClientHttp2Session, ClientSessionOptions, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
@@ -115,7 +115,7 @@ function guardSession(session: ClientHttp2Session): void {
     // Not before, because grpc-js removes all listeners once the session is connected.
     if (!isKept) outliveStreams(session);
     isKept = true;
-    const stream = request({ ...headers, 'grpc-accept-encoding': 'identity' }, options);
+    const stream = request({ ...(headers as OutgoingHttpHeaders), 'grpc-accept-encoding': 'identity' }, options);
     // This listener comes before those of grpc-js.
     stream.once('response', (answer: IncomingHttpHeaders) => {
       if ('grpc-encoding' in answer) answer['grpc-encoding'] = 'identity';

@@ -47,8 +47,8 @@ export function orEncoded<M extends object, T>(
 /** The same method, for an answer that many calls share and nobody changes: it is encoded for the first of them only. */
 export function withSharedAnswers<M extends { readonly responseSerialize: (message: never) => Buffer }>(method: M): M {
   const known = new WeakMap<object, Buffer>();
-  const responseSerialize = (message: never): Buffer => {
-    const bytes = known.get(message) ?? method.responseSerialize(message);
+  const responseSerialize = (message: object): Buffer => {
+    const bytes = known.get(message) ?? method.responseSerialize(message as never);
     known.set(message, bytes);
     return bytes;
   };

@@ -38,7 +38,9 @@ export class EmbeddedCluster implements Cluster {
 
   connect(options: ClusterClientOptions = {}): SynodClient {
     this.#members.requireOpen();
-    const own = ['proposers', 'learners', 'stores', 'cluster', 'tls'].find((name) => name in Object(options));
+    const own = ['proposers', 'learners', 'stores', 'cluster', 'tls'].find(
+      (name) => name in (Object(options) as object),
+    );
     if (own !== undefined)
       throw new TypeError(
         `cluster.connect has no option "${own}": the cluster knows where it is. Use connect of synod/client`,

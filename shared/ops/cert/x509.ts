@@ -83,7 +83,7 @@ export async function makePair(content: Content, signer?: Signer): Promise<Pair>
   certificate.signatureValue = new BitString({ valueHex: signature });
   return {
     certificate: new X509Certificate(Buffer.from(certificate.toSchema(true).toBER())).toString(),
-    key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
   };
 }
 

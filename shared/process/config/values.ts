@@ -31,6 +31,7 @@ export function setting<T>(form: string, about: About, read: Read<T>): Setting<T
     const result = text === '' ? { must: 'must not be empty' } : read(text);
     if ('value' in result) return result.value;
     context.addIssue({ code: 'custom', message: result.must, input: text });
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-never -- zod's way to return nothing after an issue
     return z.NEVER;
   });
   const meta = { ...about, form } satisfies Meta;

@@ -60,9 +60,11 @@ function onNewSocket(server: Server, onSocket: (socket: TLSSocket) => void): voi
     const known = (onSockets = new WeakMap<object, (socket: TLSSocket) => void>());
     const prototype = TLSSocket.prototype as unknown as { _init(...args: unknown[]): unknown };
     const init = Reflect.get(prototype, '_init');
-    prototype._init = function (this: TLSSocket & { readonly server?: object }, ...args) {
+    prototype._init = function (this: TLSSocket, ...args) {
       const result = init.apply(this, args);
-      if (this.server) known.get(this.server)?.(this);
+      // A client's socket has none, whatever Node's types say.
+      const { server } = this as { readonly server?: object };
+      if (server) known.get(server)?.(this);
       return result;
     };
   }
