@@ -43,7 +43,10 @@ async function writeForEver(client, write) {
     const value = `${client}-${pod}-${number}`;
     const answer = await write(value).then(
       (place) => ({ place }),
-      ({ message, outcome }) => ({ error: message, outcome }),
+      ({ message, metadata, outcome }) => ({
+        error: [message, ...(metadata?.get('synod-cause') ?? [])].join(': '),
+        outcome,
+      }),
     );
     process.stdout.write(`${JSON.stringify({ client, value, at: Date.now(), ...answer })}\n`);
     await sleep(PAUSE_MS);
