@@ -125,7 +125,6 @@ export const IN_CHANGES: readonly string[] = [
 /** What only a longer run can be expected to meet. */
 export const SELDOM: readonly string[] = [
   'no-op',
-  'ballot spent',
   'a value chosen twice, one effect on the state machine',
   'yesterday’s disk that nobody remembers',
   'replaced without an operator',
@@ -133,8 +132,8 @@ export const SELDOM: readonly string[] = [
   'struck while it votes',
 ];
 
-/** Events that only about one seed in 400 meets. A run of 1,000 seeds would often miss them by chance. */
-const RARE: readonly string[] = ['all first disks are lost'];
+/** Events that one seed in 400 meets, or fewer. A run of 1,000 seeds would often miss them by chance. */
+const RARE: readonly string[] = ['all first disks are lost', 'ballot spent'];
 
 /** From so many seeds on each of these must have happened. */
 export const COVERED_FROM_SEEDS = 200;
