@@ -276,8 +276,10 @@ export class Core {
           this.silenceForEver();
           onRefused(refusal, finding);
         },
+        // Also once this core is dead: the process of an empty disk that was refused goes on as a standby.
         onFatal: (error) => {
-          this.#die('the roster could not be stored (R4)', error);
+          this.silenceForEver();
+          this.#ports.onFatal('the roster could not be stored (R4)', error);
         },
       },
     );

@@ -26,6 +26,10 @@ export const PINNED: readonly PinnedSeed[] = [
     why: 'a leader at rest never heard that it was deposed by one that was gone, and slots above its own stayed unfinished',
   },
   {
+    seed: 2956,
+    why: 'a sync of the roster failed just after its empty disk was refused, and the standby went on',
+  },
+  {
     seed: 3785,
     why: 'a deposed leader waited for ever for room at acceptors that had once been full, and now refused its ballot',
   },
