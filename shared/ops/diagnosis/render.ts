@@ -127,8 +127,16 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     zh: ['法定人数的设置不一致', '法定人数设置不同的成员互相拒绝', '请给所有成员相同的 --quorum。'],
   }),
   'no-quorum': (votes) => ({
-    en: ['no quorum', votesText(votes, false).en, 'Start the other acceptors, or repair the network to them.'],
-    zh: ['达不到法定人数', votesText(votes, false).zh, '请启动其余的接受者，或修复通往它们的网络。'],
+    en: [
+      'no quorum',
+      votesText(votes, false).en,
+      'Start the other acceptors, or repair the network to them. If their disks are lost for good, restore the cluster.',
+    ],
+    zh: [
+      '达不到法定人数',
+      votesText(votes, false).zh,
+      '请启动其余的接受者，或修复通往它们的网络。如果它们的磁盘已永久丢失，请恢复集群。',
+    ],
   }),
   'no-room': (votes) => ({
     en: ['journals are full', votesText(votes, false).en, 'Make room at the acceptors that are full.'],
