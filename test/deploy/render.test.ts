@@ -3,7 +3,6 @@
  * Method: rendered objects are checked twice, by the schemas of kubernetes-models (wrong types, missing fields) and by the
  * compiler against its types (fields that there are not). Kinds of the Prometheus operator and of cert-manager have no schema there.
  */
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
@@ -34,7 +33,6 @@ interface PodMonitor {
   };
 }
 
-const require = createRequire(import.meta.url);
 const names = Object.keys(APPLIED) as Applied[];
 /** Kinds of the Prometheus operator and of cert-manager: their definitions are their own. */
 const FOREIGN = new Set(['monitoring.coreos.com/v1', 'cert-manager.io/v1']);
@@ -60,9 +58,9 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
 const moduleOf = ({ apiVersion, kind }: KubeObject): string => `kubernetes-models/${apiVersion}/${kind}`;
 
 /** What the schema of its kind says against an object. */
-function invalid(object: KubeObject): string[] {
+async function invalid(object: KubeObject): Promise<string[]> {
   if (FOREIGN.has(object.apiVersion)) return [];
-  const models = require(moduleOf(object)) as Record<string, new (data: unknown) => { validate(): void }>;
+  const models = (await import(moduleOf(object))) as Record<string, new (data: unknown) => { validate(): void }>;
   try {
     new models[object.kind]!(object).validate();
     return [];
@@ -70,6 +68,9 @@ function invalid(object: KubeObject): string[] {
     return [`${nameOf(object)}: ${String(error)}`];
   }
 }
+
+const invalidOf = async (objects: readonly KubeObject[]): Promise<string[]> =>
+  (await Array.fromAsync(objects, invalid)).flat();
 
 /** What the compiler says against objects written out as constants of their types. */
 function mistyped(objects: readonly KubeObject[]): string[] {
@@ -139,12 +140,12 @@ rendering('the base and the components', () => {
 });
 
 rendering('the component etcd', () => {
-  test('opens one port of the learners, from the Service and through the policies to the container', () => {
+  test('opens one port of the learners, from the Service and through the policies to the container', async () => {
     const text = kustomizeThat((at) => ({
       resources: [at('base')],
       components: ['network-policies', 'etcd'].map((each) => at(`components/${each}`)),
     }));
-    expect(parseObjects(text).flatMap(invalid)).toEqual([]);
+    expect(await invalidOf(parseObjects(text))).toEqual([]);
     expect(text.match(/port: 2379|containerPort: 2379|value: 0\.0\.0\.0:2379/g)).toEqual([
       ...['port: 2379', 'value: 0.0.0.0:2379', 'containerPort: 2379'],
       // Out of the pods of clients, synodctl and the console, and from each of them into those of learners.
@@ -203,28 +204,28 @@ rendering('objects', () => {
     objects: chart({ name: 'team', values }),
   }));
 
-  test.each(releases)('of the chart with $title are valid, and its pods hardened', ({ objects }) => {
-    expect(objects.flatMap(invalid)).toEqual([]);
+  test.each(releases)('of the chart with $title are valid, and its pods hardened', async ({ objects }) => {
+    expect(await invalidOf(objects)).toEqual([]);
     const workloads = objects.filter(({ kind }) => /^(StatefulSet|Deployment|Job)$/.test(kind)) as IStatefulSet[];
     expect(workloads.length).toBeGreaterThanOrEqual(7);
     const pods = workloads.map(({ spec }) => spec!.template.spec!);
     expect(pods.flatMap((pod) => [...notRestricted(pod), ...notHardened(pod)])).toEqual([]);
   });
 
-  test.each(names)('of %s are valid', (name) => {
-    expect(objectsOf(name).flatMap(invalid)).toEqual([]);
+  test.each(names)('of %s are valid', async (name) => {
+    expect(await invalidOf(objectsOf(name))).toEqual([]);
   });
 
   test('of the chart, base and every overlay have no field that their kind has not', () => {
     expect(mistyped([...names.flatMap(objectsOf), ...releases.flatMap(({ objects }) => objects)])).toEqual([]);
   });
 
-  test('negative control: a wrong type is found by the schema, a field that is not there by the compiler', () => {
+  test('negative control: a wrong type is found by the schema, a field that is not there by the compiler', async () => {
     const [set] = objectsOf('base').filter(({ kind }) => kind === 'StatefulSet') as (KubeObject & { spec: object })[];
     const wrong = { ...set!, spec: { ...set!.spec, replicas: 'three' } };
-    expect(invalid(wrong)).toEqual([expect.stringContaining('replicas')]);
+    expect(await invalid(wrong)).toEqual([expect.stringContaining('replicas')]);
     const unknown = { ...set!, spec: { ...set!.spec, replica: 3 } };
-    expect(invalid(unknown)).toEqual([]);
+    expect(await invalid(unknown)).toEqual([]);
     expect(mistyped([unknown])).toEqual([expect.stringContaining(`'"replica"' does not exist`)]);
   });
 });
