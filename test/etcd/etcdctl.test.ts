@@ -149,9 +149,10 @@ describeWith(etcdTools(), 'etcdctl', () => {
   test('writes at the other endpoint while a learner is catching up', async () => {
     const current = await LocalStore.start();
     const behind = await LocalStore.start({}, current.log);
+    const caughtUp = Promise.withResolvers<void>();
     try {
       jest.spyOn(behind.node, 'isCurrent', 'get').mockReturnValue(false);
-      const waits = jest.spyOn(behind.node, 'ready').mockReturnValue(new Promise(() => undefined));
+      const waits = jest.spyOn(behind.node, 'ready').mockReturnValue(caughtUp.promise);
       const asked = jest.spyOn(behind.served.ports, 'isBehindOthers').mockReturnValue(true);
       const args = ['--endpoints', `${behind.address},${current.address}`, '--command-timeout=60s', 'put', 'k', 'v'];
       let puts = 0;
@@ -159,6 +160,8 @@ describeWith(etcdTools(), 'etcdctl', () => {
       expect([waits.mock.calls.length > 0, current.node.head.revision]).toEqual([true, 1 + puts]);
     } finally {
       await Promise.all([behind.stop(), current.stop()]);
+      // A call that still waited would keep a timer, and jest with it.
+      caughtUp.resolve();
     }
   });
 
