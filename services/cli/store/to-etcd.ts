@@ -45,7 +45,8 @@ export class EtcdWriter implements Target {
   /** Rejects as a store of Synod does if it has keys that may not be replaced. */
   static async begin(client: StoreClient, replace: boolean): Promise<EtcdWriter> {
     const { count } = await client.call(KV.range, rpc.RangeRequest.fromPartial({ ...ALL_KEYS, countOnly: true }));
-    if (count > 0n && !replace) throw new ClientError('FAILED_PRECONDITION', 'the store has keys', 'none');
+    if (count > 0n && !replace)
+      throw new ClientError('FAILED_PRECONDITION', 'the store has keys', 'none').because('store-not-empty');
     return new EtcdWriter(client);
   }
 
