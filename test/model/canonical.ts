@@ -12,13 +12,13 @@ const TIME_MIN = 1e11;
 /**
  * What never decides anything in these worlds:
  * - what is given and never changes, and what is scratch of one step;
- * - when an owner was last heard, with a grace of 0; heartbeats and the probe, which are switched off;
+ * - when an owner was last heard, with a grace of 0; heartbeats, which reach nobody; the probe, which is switched off;
  * - positions in the journal and what counts them: what they lead to is in the key of the journal itself (`nodes.ts`).
  */
 const IGNORED = new Set([
   ...['$options', '$quorum', 'options', 'quorum', 'noOp', '$ports', '$journal', '$cut', '$perform', '$endTurn'],
   ...['$out', 'out', '$now', 'now', 'random', '$isScheduled', '$events'],
-  ...['$heard', '$heartbeatAt', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
+  ...['$heard', '$beat', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
   ...['$voteMemory', '$refusedForSpaceAt', '$measuredBytes'],
   // What acceptors pass on only with `fetched`, which no learner hears here.

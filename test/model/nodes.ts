@@ -210,9 +210,10 @@ function isVoteOf(record: AcceptorRecord, ballot: Ballot, slot: number): boolean
   );
 }
 
-/** Heartbeats, the probe and resends are switched off: a message in the network is there for good, so nothing is sent twice. */
+/** The probe and resends are switched off: a message in the network is there for good, so nothing is sent twice. */
 const PROPOSER_OPTIONS: Partial<ProposerOptions> = {
-  heartbeatMs: Infinity,
+  // Heartbeats reach nobody here. But a leader tells its watermark after a fifth of this, which must be less than a tick.
+  heartbeatMs: 4 * TIME_JUMP,
   probeMs: Infinity,
   resendMs: Infinity,
   // A log that is led is opened at the next tick for which FAST proposals ask.
