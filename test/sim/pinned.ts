@@ -38,6 +38,10 @@ export const PINNED: readonly PinnedSeed[] = [
     why: 'a leader could not finish slots at its ballot, as an acceptor that it needed had promised a higher one, and kept trying',
   },
   {
+    seed: 9834,
+    why: 'two proposers had split the promises, and forwarded to each other proposals that expired before either asked past the grace',
+  },
+  {
     seed: 20436,
     why: 'the simulator heard of a write that failed only after the process was dead and started again, and wrote the old roster over the new',
   },

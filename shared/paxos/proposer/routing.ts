@@ -82,6 +82,9 @@ export class Routing {
     for (const proposal of stays) leader.enqueue(proposal);
     // Acceptors name the very peer that forwards. They would say the same if they were asked again at once.
     if (candidacy.pause(backoffMs(this.#ctx, candidacy.failures))) return;
+    // That peer has only promises, from a campaign that failed, and each new one renews its grace. This one may hold
+    // the rest of them, so that both would wait for ever.
+    if (candidacy.wasRefusedAsLed && candidacy.failures >= 2 && !this.#isLed(log)) candidacy.ignoreGrace();
     this.#campaign(leader, 'a peer forwards, and nobody is known to lead');
   }
 
