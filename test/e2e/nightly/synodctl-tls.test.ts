@@ -3,16 +3,21 @@
  * Method: one cluster with the certificates of `npm start -- --tls`, and the commands in an order in which each has something to do.
  * Control: each command that needs a certificate is first given with the next lower rights, and is refused.
  */
-import { dirname } from 'node:path';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { EXIT } from '../../../services/cli/exit.ts';
 import { run } from '../../../services/cli/program.ts';
+import { pointsOf, readCatalog } from '../../../shared/backup/catalog.ts';
+import { openTarget } from '../../../shared/backup/target.ts';
 import { storeUrlAt } from '../../../shared/client/addresses.ts';
 import { listens } from '../../../shared/rpc/listens.ts';
-import { Harness, built } from '../../support/cluster.ts';
+import { Harness, built, eventually } from '../../support/cluster.ts';
 import type { Ended } from '../../support/cluster.ts';
+import { ROOT } from '../../support/source.ts';
 
 const PEOPLE = { reader: 'reader/prometheus', client: 'client/app', operator: 'operator/admin' } as const;
 /** `nobody` trusts the authority, and has no certificate. */
@@ -58,6 +63,7 @@ const STORES: readonly Step[] = [
   ['reader', 'kv watch greeting --rev 2 --limit 1', /hello/],
   ['reader', 'kv history greeting', /hello/],
   ['reader', 'kv diff greeting', /\+ servus/],
+  ['client', 'kv undo --prefix greeting --to 2 --yes', /1 key/],
   ['client', 'kv alarm', /no alarm/],
   ['client', 'kv lock nightly -- true', /^$/],
   ['client', 'kv lease grant 600 a1', /a1/],
@@ -74,6 +80,12 @@ const STORES: readonly Step[] = [
   ['client', 'kv del greeting --endpoint $COPY', /1 key/],
   ['operator', 'import --replace --to $COPY --from $STORE $FROM_TLS', /1 key/],
   ['operator', 'store delete copy', /copy/],
+];
+
+const BACKUP: readonly Step[] = [
+  ['nobody', 'backup list $DIR/backup', /store 1 at revision \d+/],
+  ['nobody', 'backup verify $DIR/backup', /digest/],
+  ['operator', 'backup restore $DIR/backup --into-store before', /1 key/],
 ];
 
 const FAULTS: readonly Step[] = [
@@ -194,7 +206,7 @@ test('every command is among the steps', async () => {
   const { out } = await synodctl('nobody', 'completion bash');
   // These two have commands below them, and do something themselves.
   const commands = ['log', 'quorum', ...[...out.matchAll(/'synodctl (.+)'\) commands=''/g)].map(([, words]) => words!)];
-  const steps = [LOGS, MACHINES, STORES, FAULTS, ACCEPTORS, LOST_LEARNER, LOST_ACCEPTOR, OFFLINE].flat();
+  const steps = [LOGS, MACHINES, STORES, BACKUP, FAULTS, ACCEPTORS, LOST_LEARNER, LOST_ACCEPTOR, OFFLINE].flat();
   const tried = steps.map(([, line]) => commands.findLast((words) => `${line} `.startsWith(`${words} `)));
   expect(new Set(tried)).toEqual(new Set(commands));
 });
@@ -202,6 +214,23 @@ test('every command is among the steps', async () => {
 describe('logs', () => tryAll(LOGS));
 describe('state machines', () => tryAll(MACHINES));
 describe('stores', () => tryAll(STORES));
+describe('a backup', () => {
+  beforeAll(async () => {
+    const to = join(dirname(harness.folder), 'backup');
+    const follower = spawn(process.execPath, [join(ROOT, 'bin/synod.mjs'), 'backup', '--to', to], {
+      env: { ...variables('operator'), SYNOD_PORT_BASE: String(harness.cluster.portBase) },
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    const ended = once(follower, 'exit');
+    await eventually('the backup has a point', async () => {
+      if (follower.exitCode !== null) throw new Error('the follower has ended');
+      const catalog = await readCatalog(await openTarget(to)).catch(() => undefined);
+      return (catalog?.chains.flatMap(pointsOf).length ?? 0) > 0;
+    }).finally(() => follower.kill());
+    await ended;
+  });
+  tryAll(BACKUP);
+});
 describe('faults', () => tryAll(FAULTS));
 describe('changes of the acceptors', () => {
   beforeAll(() => Promise.all([4, 5].map((id) => harness.cluster.addAcceptor(id))));
