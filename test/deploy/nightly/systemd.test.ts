@@ -266,6 +266,8 @@ systemd('systemd itself', () => {
     // Control: a slip is found.
     writeFileSync(join(folder, name), text.replace('ProtectHome=yes', 'ProtectHoem=yes'));
     expect(verify(join(folder, name)).said).toMatch(/Unknown key.* 'ProtectHoem'/);
+    // The node's unit names the others, so systemd would read the slip again.
+    rmSync(join(folder, name));
   });
 });
 

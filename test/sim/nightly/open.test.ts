@@ -85,7 +85,9 @@ test('a seed runs as it does without --open, and its recording has all roles and
       ({ from, to, state }) => state === 'unheard' && from.role === 'learner' && to.role === 'proposer',
     ),
   ).toEqual([]);
-  expect(listing.featured?.row.outcome).toBe('chosen');
+  // The newest proposal is featured, whatever became of it.
+  expect(listing.featured?.row).toEqual(listing.rows[0]);
+  expect(listing.rows).toContainEqual(expect.objectContaining({ outcome: 'chosen', isPartial: false }));
   expect(listing.notices[0]?.told.en).toBe('seed 3: nothing was broken');
 });
 
