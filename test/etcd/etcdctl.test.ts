@@ -149,7 +149,7 @@ describeWith(etcdTools(), 'etcdctl', () => {
   test('writes at the other endpoint while a learner is catching up', async () => {
     const current = await LocalStore.start();
     const behind = await LocalStore.start({}, current.log);
-    const caughtUp = Promise.withResolvers<void>();
+    const caughtUp = Promise.withResolvers<undefined>();
     try {
       jest.spyOn(behind.node, 'isCurrent', 'get').mockReturnValue(false);
       const waits = jest.spyOn(behind.node, 'ready').mockReturnValue(caughtUp.promise);
@@ -161,7 +161,7 @@ describeWith(etcdTools(), 'etcdctl', () => {
     } finally {
       await Promise.all([behind.stop(), current.stop()]);
       // A call that still waited would keep a timer, and jest with it.
-      caughtUp.resolve();
+      caughtUp.resolve(undefined);
     }
   });
 
