@@ -165,7 +165,7 @@ test('keys come and go as they are written, also one that is no UTF-8, and a Pod
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor();
   await synod.store.delete(odd);
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor({ state: 'detached' });
-  await page.getByRole('listitem').filter({ hasText: 'deleted' }).getByRole('link').click();
+  await page.getByRole('listitem').filter({ hasText: 'deleted' }).getByRole('link', { name: 'live/' }).click();
   await press(page, 'Restore this value');
   await press(page, 'Restore');
   await page.getByRole('button', { name: 'Edit' }).waitFor();
