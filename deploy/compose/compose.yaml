@@ -11,7 +11,7 @@
 name: synod
 
 x-role: &role
-  image: synod:0.3.0-dev
+  image: synod:0.4.0-dev
   # Not after exit code 78 alone, which compose cannot tell from others: five tries, then look at the log.
   restart: on-failure:5
   stop_grace_period: 15s

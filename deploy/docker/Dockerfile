@@ -1,6 +1,6 @@
 # One image for all roles; the role is the first argument: `docker run synod acceptor --help`.
 #
-#   docker build --file deploy/docker/Dockerfile --tag synod:0.3.0-dev .
+#   docker build --file deploy/docker/Dockerfile --tag synod:0.4.0-dev .
 #
 # The tag below is exact, but a tag can be moved: whoever publishes an image pins its digest,
 #   --build-arg NODE_IMAGE=node:26.15.1-bookworm-slim@sha256:…
@@ -47,7 +47,7 @@ RUN ln -s /synod/bin/synod.mjs /usr/local/bin/synod && ln -s /synod/bin/synodctl
 # One layer, in which what was removed above is not there, either.
 FROM scratch
 COPY --from=root / /
-ARG VERSION=0.3.0-dev
+ARG VERSION=0.4.0-dev
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Synod" \
       org.opencontainers.image.description="Paxos as services: acceptor, proposer, learner, console and synodctl" \

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: synod
 description: Paxos as services, with a store for clients of etcd and a console
-version: 0.3.0-dev
-appVersion: 0.3.0-dev
+version: 0.4.0-dev
+appVersion: 0.4.0-dev
 kubeVersion: '>=1.31.0-0'

@@ -266,7 +266,7 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: ctl
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -355,7 +355,7 @@ spec:
                     app.kubernetes.io/name: synod
       containers:
         - name: acceptor
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -503,7 +503,7 @@ spec:
                     app.kubernetes.io/name: synod
       containers:
         - name: learner
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -653,7 +653,7 @@ spec:
                     app.kubernetes.io/name: synod
       containers:
         - name: proposer
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -761,7 +761,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: init
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -851,7 +851,7 @@ spec:
           restartPolicy: Never
           containers:
             - name: init
-              image: synod:0.3.0-dev
+              image: synod:0.4.0-dev
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

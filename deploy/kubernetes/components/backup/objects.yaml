@@ -43,7 +43,7 @@ spec:
       terminationGracePeriodSeconds: 15
       containers:
         - name: backup
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -50,7 +50,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: console
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -160,7 +160,7 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: scaler
-          image: synod:0.3.0-dev
+          image: synod:0.4.0-dev
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -30,7 +30,7 @@ components:
 images:
   - name: synod
     newName: synod
-    newTag: 0.3.0-dev
+    newTag: 0.4.0-dev
 configMapGenerator:
   - name: synod
     behavior: merge
