@@ -15,6 +15,18 @@ import { HeardRound } from './rounds.ts';
 import { Phase2 } from './phase2.ts';
 import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './context.ts';
 
+/**
+ * A leader asks the acceptors, without effect, whether they would promise a new ballot before it gives up the one that it has. With
+ * flexible quorums it can go on leading while no election would succeed.
+ */
+interface Poll {
+  readonly purpose: 'resign' | 'higher ballot';
+  readonly ballot: Ballot;
+  readonly since: number;
+  /** The acceptors that would promise, as a set of bits. */
+  willing: number;
+}
+
 export class LogProposer {
   readonly log: string;
   /** When the next campaign may begin, and who leads the log otherwise. */
@@ -25,8 +37,7 @@ export class LogProposer {
   readonly #queue = new Fifo<Proposal>();
   readonly #heardRound = new HeardRound();
   readonly #watched: Watched;
-  /** Asks whether another proposer could be elected, before this one resigns. */
-  #poll: { readonly ballot: Ballot; readonly since: number; willing: number } | undefined;
+  #poll: Poll | undefined;
   /**
    * Proposals timed out here. This object stays until the next campaign may begin, so that their retries know of the
    * failed ones.
@@ -62,7 +73,7 @@ export class LogProposer {
 
   /** It is to resign, and does as soon as it is certain that somebody could follow. */
   get isAskedToResign(): boolean {
-    return this.#poll !== undefined;
+    return this.#poll?.purpose === 'resign';
   }
 
   /** When it began to lead; undefined while it does not. */
@@ -281,6 +292,9 @@ export class LogProposer {
       this.#poll = undefined;
     const abandonedBytes = this.#phase2?.onTick(spareBytes) ?? 0;
     this.#endPhase2();
+    // A rival's failed campaign can leave one acceptor with a higher promise. That acceptor would never vote for this leader again.
+    if (this.#phase2?.takeOutbid() === true && this.isServing && this.#poll === undefined)
+      this.#beginPoll('higher ballot');
     if (this.#campaign !== undefined) {
       this.#campaign.onTick();
       this.#endCampaign(this.#campaign);
@@ -308,23 +322,28 @@ export class LogProposer {
       if (!proposal.done) this.#queue.push(proposal);
   }
 
-  /**
-   * Somebody else is to lead. A leader works with a phase-2 quorum, and an election needs a phase-1 quorum too, which
-   * may not answer: so acceptors are asked first, without effect, whether they would promise a new ballot. If too few
-   * do, this leader stays.
-   */
+  /** Another proposer is to lead. This one stays if too few acceptors would elect a successor. */
   askToResign(): void {
-    if (this.#phase2 === undefined || this.#poll !== undefined) return;
-    const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
-    this.#poll = { ballot, since: this.#ctx.now, willing: 0 };
-    sendTo(this.#ctx, undefined, leadPrepare(this.log, ballot, { ask: true, override: true }));
+    if (this.#phase2 !== undefined && !this.isAskedToResign) this.#beginPoll('resign');
   }
 
-  #onWilling(poll: { willing: number }, acceptor: number): void {
+  #beginPoll(purpose: Poll['purpose']): void {
+    const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
+    this.#poll = { purpose, ballot, since: this.#ctx.now, willing: 0 };
+    // Without the override, acceptors protect a rival that they have elected, so a deposed leader does not take the log back.
+    sendTo(this.#ctx, undefined, leadPrepare(this.log, ballot, { ask: true, override: purpose === 'resign' }));
+  }
+
+  #onWilling(poll: Poll, acceptor: number): void {
     poll.willing |= 1 << acceptor;
     if (!this.#ctx.quorum.isPhase1(poll.willing)) return;
     this.#poll = undefined;
-    this.startResigning();
+    if (poll.purpose === 'resign') return this.startResigning();
+    if (this.#phase2 === undefined || this.isResigning) return;
+    const why = 'an acceptor has promised a higher ballot';
+    this.#phase2.noteLoss(why);
+    this.#takeBack(this.#phase2);
+    this.campaign(why);
   }
 
   /** Takes nothing new; resigns once nothing is in flight (see `tryResign`). */

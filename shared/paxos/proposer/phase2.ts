@@ -53,6 +53,7 @@ export class Phase2 {
   #recovered: Flight[] = [];
   /** Acceptors that refused this ballot for a higher one. */
   #rejected = 0;
+  #isOutbid = false;
   /** Acceptors that have trimmed slots that are in flight. */
   #trimmed = 0;
   readonly #full = new FullAcceptors();
@@ -98,6 +99,13 @@ export class Phase2 {
     return this.#lostBecause;
   }
 
+  /** Whether an acceptor has refused this ballot for a higher one since the last call. */
+  takeOutbid(): boolean {
+    const isOutbid = this.#isOutbid;
+    this.#isOutbid = false;
+    return isOutbid;
+  }
+
   get isResigning(): boolean {
     return this.#isResigning;
   }
@@ -130,6 +138,7 @@ export class Phase2 {
       (this.#admission === undefined && !this.#isResting) ||
       this.#told < this.watermark ||
       this.#isResigning ||
+      this.#isOutbid ||
       this.#claims?.awaitsAnswers === true ||
       this.#gapFill !== undefined
     );
@@ -388,6 +397,7 @@ export class Phase2 {
     if (message.reason !== 'ballot' || compareBallots(message.promised, this.ballot) <= 0) return;
     // One refusal does not depose a leader that still has its quorum.
     this.#rejected |= 1 << acceptor;
+    this.#isOutbid = true;
     const promised = formatBallot(message.promised);
     if (this.#gapFill !== undefined && this.#gapFill.to > this.next)
       this.#lostBecause = `others have slots that it never sent, and ${promised} is promised`;

@@ -650,6 +650,40 @@ describe('a leader that is refused', () => {
   });
 });
 
+describe('a leader whose ballot one acceptor refuses', () => {
+  test('takes a higher ballot, at which all acceptors vote again', () => {
+    const acceptors = new Acceptors();
+    const rig = new ProposerRig();
+    rig.propose('x');
+    converse(rig, owner(1), acceptors);
+    // A rival's Prepare reaches only this acceptor, while the leader is silent for longer than its grace.
+    const rival = { ...prepare(classic(9, 2)), purpose: 'lead', override: true } as const;
+    acceptors.all[0]!.step({ kind: 'proposer', from: 'rival', owner: owner(2), message: rival }, { now: 0, random: 0 });
+    expect(acceptors.all[0]!.state.logs.get(LOG)?.promised).toEqual(classic(9, 2));
+
+    const tokens = ['y', 'z'].map((value) => {
+      const token = rig.propose(value);
+      converse(rig, owner(1), acceptors);
+      rig.tick(10);
+      converse(rig, owner(1), acceptors);
+      return token;
+    });
+    expect(tokens.map((token) => rig.answerTo(token)?.kind)).toEqual(['chosen', 'chosen']);
+    expect(acceptors.all.map(({ state }) => state.logs.get(LOG)?.highest)).toEqual([2, 2, 2]);
+  });
+
+  test('goes on at its ballot while too few acceptors would promise a higher one', () => {
+    const { rig, ballot } = led();
+    rig.out.length = 0;
+    rig.from(0, rejected(ballot, classic(9, 2), { first: 0 }));
+    rig.tick(10);
+    const poll = only(rig.take('prepare'));
+    expect(poll).toMatchObject({ ask: true, override: false });
+    rig.from(1, { kind: 'would-promise', log: LOG, ballot: poll.ballot, highest: 0, watermark: 0 });
+    expect([rig.machine.leaderOf(LOG), rig.take('prepare')]).toEqual([1, []]);
+  });
+});
+
 describe('large values in flight', () => {
   test('get more time, in proportion to their bytes, before they are sent again or the leader steps down', () => {
     const { rig, ballot } = led();

@@ -364,7 +364,9 @@ describe('failover', () => {
     const asked = rig
       .tick(10_000)
       .flatMap((e) =>
-        e.kind === 'to-acceptor' && e.message.kind === 'prepare' && e.message.log === MINE ? [e.to] : [],
+        e.kind === 'to-acceptor' && e.message.kind === 'prepare' && e.message.log === MINE && !e.message.ask
+          ? [e.to]
+          : [],
       );
     expect(asked).toEqual([1, 2, 1, 2, 1, 2]);
   });
