@@ -41,12 +41,14 @@ export const acceptorSettings = z
         max: LIMITS.logsMax,
       }),
     ),
-    'trim.holders': integer({
-      describe: 'how many learner disks must hold a slot before acceptors drop it',
-      default: String(ACCEPTOR_DEFAULTS.holders),
-      min: 1,
-      max: 1_000,
-    }),
+    'trim.holders': optional(
+      integer({
+        describe:
+          'the least number of learners that must hold a slot before acceptors drop it; it can only raise the number that follows from the quorum system',
+        min: 1,
+        max: 1_000,
+      }),
+    ),
     'replace.after': optional(
       duration({
         describe:

@@ -42,14 +42,21 @@ export interface CoreOptions {
   readonly acceptors: readonly number[];
   /** The id of its disk. */
   readonly disk: string;
-  /** Whether a learner belongs to the cluster. One that an operator has taken off the list is not waited for (R5). Default: all do. */
-  readonly isListed?: (learner: number) => boolean;
+  /** How many of them may fail, whichever they are. */
+  readonly losses: number;
+  readonly learners: LearnersOnRecord;
   readonly limits: Limits;
   readonly journal: Journal;
   /** With the state that the journal held. */
   readonly machine: Acceptor;
   readonly space: JournalSpace;
   readonly roster: RosterState;
+}
+
+/** The learners that belong to the cluster. `ListedLearners` explains both methods. */
+export interface LearnersOnRecord {
+  doubt(learner: number): string | undefined;
+  holdersNeeded(losses: number, recorded: Iterable<number>): number;
 }
 
 /** The streams of proposers. */
@@ -125,6 +132,8 @@ export class Core {
     this.journal = journal;
     this.id = options.id;
     this.machine = machine;
+    machine.state.holdersNeeded = () =>
+      options.learners.holdersNeeded(options.losses, machine.state.learnerDisks.keys());
     this.space = options.space;
     this.#warnings = new SpaceWarnings(options.space, machine.state, ports.log, ports.clock);
     this.#slowDisk = new Shortage('memory for the journal queue', ports.log, ports.clock);
@@ -137,8 +146,9 @@ export class Core {
 
   /** Introduces itself. To be called once the server answers introductions. */
   start(): void {
-    const { roster, isListed } = this.#options;
-    const learners = this.machine.state.learners.filter(({ learner }) => isListed?.(learner) ?? true);
+    const { roster, learners: listed } = this.#options;
+    // A start does not wait for a learner that an operator has taken off the list (R5).
+    const learners = this.machine.state.learners.filter(({ learner }) => listed.doubt(learner) === undefined);
     learners.sort((a, b) => a.learner - b.learner);
     this.membership.start(roster, this.journal.newest, learners);
     this.#ticker.start();

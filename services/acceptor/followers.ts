@@ -47,7 +47,7 @@ interface Follower {
 
 export interface FollowerStatus
   extends Pick<Follower, 'learner' | 'disk'>, Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'> {
-  /** Why its disk does not count for `trim.holders`. */
+  /** Why its disk does not count as a holder. */
   readonly doubt?: string | undefined;
 }
 
@@ -89,6 +89,11 @@ export class Followers {
       const { peer, queuedBytes, heardAt } = link;
       yield { learner, disk, peer, queuedBytes, heardAt, doubt: this.#learners.doubt(learner) };
     }
+  }
+
+  /** The disks of the learners that follow and count as holders. */
+  countedDisks(): string[] {
+    return [...this.status()].flatMap(({ disk, doubt }) => (doubt === undefined ? disk : []));
   }
 
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -218,7 +223,8 @@ export class Followers {
       learner: reason === undefined ? learner : undefined,
     });
     log.info({ learner, disk, values, peer: link.peer }, 'a learner connected');
-    if (reason !== undefined) log.warn({ learner, reason }, 'the disk of a learner does not count for trim.holders');
+    if (reason !== undefined)
+      log.warn({ learner, reason }, 'the disk of a learner does not count as a holder of trimmed values');
     return follower;
   }
 

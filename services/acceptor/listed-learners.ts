@@ -1,5 +1,6 @@
 /** Which learners may follow this acceptor, and whose disks count as holders. */
 import { SynodError } from '../../shared/base/errors.ts';
+import { holdersFor } from '../../shared/paxos/quorum/losses.ts';
 import type { FollowHello } from '../../shared/wire/codec/learner.ts';
 import type { Core } from './core.ts';
 
@@ -19,10 +20,24 @@ interface Running {
 
 export class ListedLearners {
   readonly #list: LearnerList | undefined;
+  readonly #holdersMin: number;
 
-  /** Without a list, every learner counts. */
-  constructor(list?: LearnerList) {
+  /** Without a list, every learner counts. `holdersMin` is the setting `trim.holders`. */
+  constructor(list?: LearnerList, holdersMin?: number) {
     this.#list = list;
+    // DNS may name only one of three learners while the others start, so only a fixed list proves that there is just one.
+    this.#holdersMin = holdersMin ?? (list?.isFixed === true ? 1 : 2);
+  }
+
+  /** The number of learners on record: those of a fixed list, or else those that DNS names or that have ever connected. */
+  count(recorded: Iterable<number>): number {
+    const listed = this.#list?.members.keys() ?? [];
+    return new Set(this.#list?.isFixed === true ? listed : [...listed, ...recorded]).size;
+  }
+
+  /** R10: how many learners must hold a slot before it is trimmed. If there are too few to survive `losses`, all of them must. */
+  holdersNeeded(losses: number, recorded: Iterable<number>): number {
+    return Math.max(this.#holdersMin, Math.min(holdersFor(losses), this.count(recorded)));
   }
 
   /** Throws unless the learner may follow. What it remembers of this acceptor counts even while that does not vote yet (R5). */

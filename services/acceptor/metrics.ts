@@ -32,7 +32,8 @@ const GAUGES = {
   logs_to_copy: 'Logs that it still has to copy after a change of acceptors, as far as it has listed them',
   sessions: 'Connected proposers',
   followers: 'Connected learners',
-  holders_missing: 'By how many the connected, listed learners fall short of trim.holders',
+  holders_missing:
+    'By how many the connected learners that hold all trimmed values fall short of the holders that are needed',
   followers_behind: 'Learners that were too slow for live votes and are catching up',
 } as const;
 export type Gauges = Readonly<Record<keyof typeof GAUGES, () => number>>;

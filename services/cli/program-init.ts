@@ -13,7 +13,7 @@ export function initCommand(program: Command, add: Add, io: Io, done: (code: num
     .option('--dir <dir>', 'the folder for the record, the settings and the keys')
     .option('--acceptors <list>', 'the first acceptors: ID=HOST:PORT,… or 1-3=HOST-*:PORT (default: as in cluster.env)')
     .option('--proposers <list>', 'the proposers')
-    .option('--learners <list>', 'the learners')
+    .option('--learners <list>', 'the learners (default: as in cluster.env, or one beside each acceptor)')
     .option('--name <name>', 'how the id of a new cluster begins', 'synod')
     .option('--cluster <id>', 'create no cluster, but adopt the data of this one, from an earlier release or a restore')
     .option('--hosts <list>', 'further names and IP addresses for the certificates of all members')

@@ -421,7 +421,7 @@ function operatorCommands(program: Command, add: Add, cluster: Cluster): void {
   )
     .option(
       '--force',
-      'even if fewer than trim.holders disks remain for values that acceptors have dropped, or the disk may have the only sound copy of a log',
+      'even if too few disks remain for values that acceptors have dropped, or the disk may have the only sound copy of a log',
     )
     .action(cluster(([id = ''], options, context) => forgetLearner(id, options.force ?? false, context)));
 }

@@ -342,15 +342,13 @@ class Supervisor implements Cluster {
   }
 
   #argumentsOf(member: Member): string[] {
-    const { roleArguments, env, faults = false, replaceAfter, believesLearners = false } = this.#options;
+    const { roleArguments, faults = false, replaceAfter, believesLearners = false } = this.#options;
     const given = roleArguments?.[member.role] ?? [];
     const isGiven = (flag: string): boolean => given.some((each) => each.split('=')[0] === flag);
-    const hasHolders = { ...process.env, ...env }['SYNOD_TRIM_HOLDERS'] !== undefined;
     const settings = {
       ...this.#launcher.settingsOf(member),
       ...(member.role === 'acceptor' && { 'replace.after': replaceAfter }),
       ...(member.role === 'acceptor' && believesLearners && { learners: undefined }),
-      ...(hasHolders && { 'trim.holders': undefined }),
     };
     const flags = Object.entries(settings).flatMap(([name, value]) =>
       value === undefined || isGiven(flagOf(name)) ? [] : [flagOf(name), value],

@@ -16,7 +16,7 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { NEW_LEARNERS, START_WITH, USUAL } from '../../shared/client/local-ports.ts';
+import { START_WITH, USUAL } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { decodeFile } from '../../shared/base/text.ts';
 import { newId } from '../../shared/process/clock.ts';
@@ -214,10 +214,10 @@ export function keptIn(folder: string): Kept | undefined {
   }
 }
 
-/** How many learners a start runs if it is not told. */
-export function learnersIn(folder: string): number {
+/** How many learners the first start in this directory ran; undefined if the directory is new. */
+export function learnersIn(folder: string): number | undefined {
   const kept = keptIn(folder);
-  return kept === undefined ? NEW_LEARNERS : (kept.learners ?? USUAL.learner);
+  return kept && (kept.learners ?? USUAL.learner);
 }
 
 function pidSpace(): string {

@@ -125,8 +125,6 @@ export class Launcher<M extends Launched> {
       data,
       'etcd.listen': etcd,
       quorum: shape.quorum,
-      // Acceptors that wait for the disk of a second learner would keep all votes until they are full.
-      'trim.holders': role === 'acceptor' && shape.learners === 1 ? '1' : undefined,
     };
   }
 

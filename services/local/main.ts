@@ -7,6 +7,7 @@ import { messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
+import { recommendedLearners } from '../../shared/paxos/quorum/losses.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { duration, durationText, integer, optional, text, yesNo } from '../../shared/process/config/values.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
@@ -93,7 +94,8 @@ const startFlags = z
     proposers: integer({ describe: 'how many proposers', default: '2', min: 1, max: 99 }),
     learners: optional(
       integer({
-        describe: 'how many learners (default 3, or as at the first start of the folder)',
+        describe:
+          'how many learners (default: as at the first start of the folder, or 3 for three acceptors, 4 for five and 5 for seven)',
         min: 1,
         max: LEARNERS_MAX,
       }),
@@ -144,7 +146,10 @@ export function readOptions(
   const { 'port.base': base, 'replace.after': ms, 'no.console': noConsole, ...options } = flags;
   return {
     ...options,
-    learners: options.learners ?? learnersIn(options.data),
+    learners:
+      options.learners ??
+      learnersIn(options.data) ??
+      recommendedLearners(quorumSystem(options.quorum, idsUpTo(options.acceptors))),
     portBase: base,
     ...(noConsole ? { noConsole } : {}),
     ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }),

@@ -1,5 +1,5 @@
 /** What a proposer reports about itself: `Status`, `Logs` and `/status.json`. */
-import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { BALLOT_ZERO, formatBallot } from '../../shared/paxos/ballot.ts';
 import type { Proposer, ProposerLogStatus } from '../../shared/paxos/proposer/proposer.ts';
 import type { SortedNames } from '../../shared/base/sorted-names.ts';
@@ -61,6 +61,7 @@ export function statusResponse(parts: StatusParts): ProposerServiceStatusRespons
     header: writeHeader(parts.header),
     led: machine.ledCount,
     ledWithTable,
+    stoppedLogs: machine.stopped.keys().take(LIMITS.statusLogsMax).toArray(),
     logs: logs + machine.peers().reduce((sum, peer) => sum + peer.led, 0),
     inFlight,
     queued,

@@ -21,8 +21,6 @@ export const FIRST_PORT: Readonly<Record<RoleName, number>> = { acceptor: 101, p
 export const CONSOLE_PORT = 701;
 /** The number of ports per role where members are looked for. */
 export const LOOKED_AT = 20;
-/** A new folder of `npm start` gets so many learners: acceptors trim what two hold, also while one is down. */
-export const NEW_LEARNERS = 3;
 /** The members that a local cluster has at least, unless it was told otherwise. */
 export const USUAL: Readonly<Record<RoleName, number>> = { acceptor: 3, proposer: 2, learner: 2 };
 

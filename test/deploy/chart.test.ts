@@ -67,6 +67,15 @@ rendering('the chart', () => {
     expect(resources!.limits).toEqual({ cpu: '4', memory: '8Gi' });
   });
 
+  test.each([
+    ['acceptors.replicas=3', 3],
+    ['acceptors.replicas=5', 4],
+    ['acceptors.replicas=7', 5],
+    ['acceptors.replicas=5,learners.replicas=6', 6],
+  ])('with %s has %i learners', (value, learners) => {
+    expect(statefulSet(chart({ values: [value] }), 'learner').spec!.replicas).toBe(learners);
+  });
+
   test('has the rules and the dashboards of deploy/monitoring', () => {
     const objects = chart({ values: ['monitoring.enabled=true'] });
     const groups = readRules((path) => textOf(ROOT, path));

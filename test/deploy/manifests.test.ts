@@ -133,7 +133,7 @@ rendering.each(names)('the objects of %s', (name) => {
   });
 
   test('with one learner down, enough are left for acceptors to trim', () => {
-    expect(sets.learner.spec!.replicas).toBeGreaterThan(configOf(objects, 'acceptor')['trim.holders'] as number);
+    expect(sets.learner.spec!.replicas).toBeGreaterThan(Math.ceil(sets.acceptor.spec!.replicas! / 2));
   });
 
   test('no manifest has the id or a Secret, and the namespace can be spared when all else is deleted', () => {

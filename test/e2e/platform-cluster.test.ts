@@ -172,15 +172,6 @@ describe('a start', () => {
     await expect(starting).rejects.toThrow(why.join('\n'));
   });
 
-  test('with one learner has acceptors wait for one learner disk, unless they are told otherwise', async () => {
-    const flags = (): boolean[] =>
-      journal().flatMap((line) => (line.startsWith('acceptor-1 started') ? [line.includes('--trim-holders 1')] : []));
-    await (await start({ learners: 1 })).stop();
-    await (await start({ learners: 1, env: { SYNOD_TRIM_HOLDERS: '2' } })).stop();
-    await (await start()).stop();
-    expect(flags()).toEqual([true, false, false]);
-  });
-
   test('is given up when a role cannot stay up, with what it said', async () => {
     await expect(start({ env: { FAKE_CRASH: 'proposer-1' } })).rejects.toThrow(
       /proposer 1 ended 3 times before it was ready: it ended with code 1: Error: no luck today/,
@@ -343,7 +334,7 @@ describe('the flags of npm start', () => {
     expect(readOptions([], {})).toEqual({
       acceptors: 3,
       proposers: 2,
-      learners: learnersIn('data'),
+      learners: learnersIn('data') ?? 3,
       portBase: 7000,
       data: 'data',
       faults: false,
@@ -351,6 +342,7 @@ describe('the flags of npm start', () => {
       tls: false,
     });
     expect(readOptions(['--faults'], {})).toMatchObject({ faults: true });
+    expect(readOptions(['--acceptors', '5', '--data', folder], {})).toMatchObject({ learners: 4 });
     expect(readOptions([], { SYNOD_PORT_BASE: '17000' })).toMatchObject({ portBase: 17000 });
     expect(readOptions(['--port-base', '18000'], { SYNOD_PORT_BASE: '17000' })).toMatchObject({ portBase: 18000 });
   });

@@ -6,6 +6,7 @@ import type { OpenedJournal } from '../../shared/journal/index.ts';
 import type { Core, CorePorts } from '../../services/acceptor/core.ts';
 import { Followers, type FollowerPorts } from '../../services/acceptor/followers.ts';
 import type { Limits } from '../../services/acceptor/limits.ts';
+import { copiesOfTrimmed } from '../../services/acceptor/grpc/status.ts';
 import { ListedLearners } from '../../services/acceptor/listed-learners.ts';
 import type { Outgoing } from '../../services/acceptor/node.ts';
 import { Sessions } from '../../services/acceptor/sessions.ts';
@@ -208,6 +209,12 @@ export class SimAcceptor extends SimNode {
     return { cluster: CLUSTER, configuration: FIRST, role: 'acceptor', id: this.id };
   }
 
+  /** What its status reports as the copies of trimmed values; undefined unless it is complete in this configuration. */
+  copiesIn(number: number): number | undefined {
+    const core = this.isSettledIn(number) ? this.own?.core : undefined;
+    return core && copiesOfTrimmed(core.machine.state, this.#followers?.countedDisks() ?? []);
+  }
+
   // ── the start ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   async #open(start: number): Promise<void> {
@@ -220,7 +227,7 @@ export class SimAcceptor extends SimNode {
         segmentBytes,
         bytesMax: segments * segmentBytes,
         reserveBytes: 8 * segmentBytes,
-        machine: { holders: world.holders, trimMs: 300, pageBytes: 800 },
+        machine: { trimMs: 300, pageBytes: 800 },
       },
       {
         newId: () => hex(this.prng, 32),
@@ -252,6 +259,7 @@ export class SimAcceptor extends SimNode {
         },
         incarnation: hex(world.stream(`${this.name} start ${start}`), 16),
         replaceAfterMs: world.setup.changes?.replaceAfterMs,
+        learners: new ListedLearners({ isFixed: true, members: new Map(world.learners.map(({ id }) => [id, ''])) }),
         limits,
       },
       this.#ports(start, limits),

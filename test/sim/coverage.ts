@@ -116,6 +116,8 @@ export const IN_CHANGES: readonly string[] = [
   'an inherited value in a promise',
   'a message of another configuration',
   'a disk is lost',
+  'machines lost: 1',
+  'machines lost: 2',
   'an acceptor is switched off',
   'struck while it reserves',
   'struck while it copies',

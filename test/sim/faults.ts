@@ -89,6 +89,7 @@ export class Faults {
       case 'change':
       case 'lose-disk':
       case 'lose-all':
+      case 'lose-machines':
       case 'retire':
       case 'ambush':
         return this.operator.do(part);

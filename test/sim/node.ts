@@ -38,7 +38,6 @@ export interface World {
   readonly acceptors: readonly SimAcceptor[];
   readonly proposers: readonly SimProposer[];
   readonly learners: readonly SimLearner[];
-  readonly holders: number;
   /** The greatest trim floor of each log at any acceptor. */
   readonly floors: Map<string, number>;
   /** Follows the traces of all nodes, where a test wants them. */

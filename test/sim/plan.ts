@@ -6,7 +6,8 @@ import type { CounterCommand } from '../../shared/machine/counters.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import type { RetentionCommand } from '../../shared/machine/retention.ts';
 import { Prng } from '../support/prng.ts';
-import { hasChanges, withChanges, type ChangeDoing, type ChangesSetup } from './changes/plan.ts';
+import { hasChanges, losesMachines, withChanges, withLostMachines } from './changes/plan.ts';
+import type { ChangeDoing, ChangesSetup } from './changes/plan.ts';
 import { hex } from './node.ts';
 import { drawQuorums, QuorumSets, type SimQuorums } from './quorums.ts';
 import { drawStore, drawStoreSetup, type StoreDoing, type StoreSetup } from './store/plan.ts';
@@ -146,6 +147,7 @@ const ORDINARY: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propos
 const COUNTERS_STREAM = 0x0c0047e5;
 const FINISHING_STREAM = 0x0fa15e00;
 const CHANGES_STREAM = 0x0c4a49e5;
+const MACHINES_STREAM = 0x03ac41e5;
 /** The log with the state machine of named counters. */
 export const COUNTERS = 'counters';
 
@@ -155,7 +157,7 @@ export function drawPlan(seed: number): Plan {
   if (!hasChanges(seed)) return plain;
   const prng = new Prng(seed ^ CHANGES_STREAM);
   const { setup, parts } = withChanges(prng, plain, (among) => drawFault(prng, among));
-  return { seed, setup, parts: inTime(parts) };
+  return { seed, setup, parts: inTime(losesMachines(seed) ? withLostMachines(prng, setup, parts) : parts) };
 }
 
 function drawPlain(seed: number): Plan {
@@ -165,6 +167,7 @@ function drawPlain(seed: number): Plan {
     ...drawSetup(prng),
     losesFinishing: new Prng(seed ^ FINISHING_STREAM).chance(0.15),
     ...drawQuorums(new Prng(seed ^ QUORUM_STREAM)),
+    ...(losesMachines(seed) && drawMachines(new Prng(seed ^ MACHINES_STREAM))),
     store: store.chance(0.25) ? drawStoreSetup(store) : undefined,
   };
   const parts: Part[] = [];
@@ -194,6 +197,10 @@ function drawPlain(seed: number): Plan {
   const fewer = parts.filter(({ kind }) => !ORDINARY.has(kind) || store.chance(0.3));
   drawStore(store, setup, fewer);
   return { seed, setup, parts: inTime(fewer) };
+}
+
+function drawMachines(prng: Prng): Pick<Setup, 'acceptors' | 'quorums' | 'learners'> {
+  return { acceptors: prng.pick([3, 4, 5, 5]), quorums: { kind: 'majority' }, learners: prng.pick([3, 4]) };
 }
 
 function inTime(parts: Part[]): Part[] {

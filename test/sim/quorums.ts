@@ -73,6 +73,8 @@ export class QuorumSets {
   readonly #phase1: ReadonlySet<number>;
   readonly #phase2: ReadonlySet<number>;
   readonly #fast: ReadonlySet<number>;
+  /** How many acceptors may be lost, whichever they are. */
+  readonly losses: number;
 
   constructor(acceptors: number, quorums: SimQuorums) {
     const sets = Array.from({ length: 2 ** acceptors }, (_, bits) =>
@@ -86,6 +88,7 @@ export class QuorumSets {
     this.#phase1 = pick(is1);
     this.#phase2 = pick(is2);
     this.#fast = leastFast(acceptors, quorums, this.#phase1);
+    this.losses = acceptors - 1 - Math.max(...sets.filter((set) => !this.isCore(set)).map((set) => set.length));
   }
 
   isPhase1(members: number): boolean {

@@ -81,7 +81,6 @@ class Run implements World {
   readonly acceptors: SimAcceptor[] = [];
   readonly proposers: SimProposer[] = [];
   readonly learners: SimLearner[] = [];
-  readonly holders: number;
   readonly floors = new Map<string, number>();
   readonly watch: Watch | undefined;
   readonly #plan: Plan;
@@ -110,7 +109,6 @@ class Run implements World {
     this.quorum = quorumSystem(settingOf(setup.quorums, ids), ids);
     this.sets = new QuorumSets(setup.acceptors, setup.quorums);
     this.limits = { window: LIMITS.sessionWindow, sessionsMax: setup.sessionsMax };
-    this.holders = Math.min(2, setup.learners);
     this.oracle = new Oracle({
       setsOf: (configuration) => this.chain.link(configuration).sets,
       noOp: this.noOp,

@@ -176,7 +176,6 @@ export class FakeAcceptor {
         logsResponse(
           { machine: this.#machine, space: new JournalSpace({ hasRoom: true, room: Infinity }) },
           request,
-          2,
           [],
         ),
       excuse: () => ({ learnerDisk: new Uint8Array(0) }),

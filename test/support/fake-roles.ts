@@ -422,7 +422,7 @@ export async function fakeAcceptor(
 ): Promise<Fake> {
   const server = new Server();
   const { status, logs } = AcceptorServiceService;
-  const journal = { first: 0, synced: 9, bytesMax: 2, keptBecause, refusedLogs: [], holders: 0, ...room };
+  const journal = { first: 0, synced: 9, bytesMax: 2, keptBecause, refusedLogs: [], holders: 0, learners: 0, ...room };
   server.addService(
     { status, logs },
     {

@@ -2,6 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
 import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
+import { ListedLearners } from '../../services/acceptor/listed-learners.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallAnswer } from '../../services/acceptor/calls.ts';
 import type { Core } from '../../services/acceptor/core.ts';
@@ -139,7 +140,14 @@ export class Cluster {
       },
     );
     const first = { id: configuration, quorum: 'majority', addresses: new Map(listed.map((n) => [n, addressOf(n)])) };
-    const options = { id, first, incarnation: this.#newId(16), replaceAfterMs, limits: acceptorLimits() };
+    const options = {
+      id,
+      first,
+      incarnation: this.#newId(16),
+      replaceAfterMs,
+      limits: acceptorLimits(),
+      learners: new ListedLearners(),
+    };
     const soon = (turn: () => void): void => {
       if (process.held === undefined) queueMicrotask(turn);
       else process.held.push(turn);

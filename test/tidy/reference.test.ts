@@ -11,7 +11,7 @@ test('docs/reference is current; npm run reference writes it', () => {
 });
 
 test.each([
-  ['settings', '| `trim.holders N` | `2` |'],
+  ['settings', '| `connections.max N` | `10000` |'],
   ['rights', '| `AcceptorService` | proposers | `Prepare`, `Accept`'],
   ['metrics', '| `fsync_seconds` | histogram |'],
   ['commands', '- **`kv get KEY`**'],

@@ -29,8 +29,8 @@ proposers:
   resources: {}
 
 learners:
-  # Acceptors trim what two learners hold, so with three they go on while one is down.
-  replicas: 3
+  # Empty: as many as the acceptors need to keep trimming while one learner is down. That is 3 for three acceptors, 4 for five and 5 for seven.
+  replicas:
   storage: 8Gi
   storageClass: ''
   resources: {}

@@ -127,7 +127,7 @@ const JOURNAL: Row = {
     }),
     lines({
       title: 'Trims',
-      help: 'How often a trim floor rose because enough learner disks (trim.holders) held the slots below it.',
+      help: 'How often a trim floor rose because enough learner disks held the slots below it.',
       queries: [[rate('synod_acceptor_trims_total', 'id'), '{{id}}']],
     }),
   ],
@@ -138,7 +138,7 @@ const FOLLOWERS: Row = {
   panels: [
     lines({
       title: 'Learners connected',
-      help: 'Learners that receive its votes, and those that were too slow and are catching up from the journal. While fewer than trim.holders are connected, the journal is not trimmed.',
+      help: 'Learners that receive its votes, and those that were too slow and are catching up from the journal. While too few are connected, the journal is not trimmed.',
       queries: [
         [`synod_acceptor_followers{${MEMBER}}`, '{{id}} connected'],
         [`synod_acceptor_followers_behind{${MEMBER}}`, '{{id}} behind'],

@@ -153,7 +153,7 @@ spec:
             condition: learners
           annotations:
             summary: Too few learners follow the acceptors of cluster {{ $labels.cluster }}
-            description: "For five minutes, every acceptor of cluster {{ $labels.cluster }} has had fewer learners than trim.holders (missing: {{ $value | humanize }}). Journals are not trimmed, and a log that has used its quota of them takes no new values."
+            description: "For five minutes, every acceptor of cluster {{ $labels.cluster }} has had too few learners with all trimmed values (missing: {{ $value | humanize }}). Journals are not trimmed, and the cluster survives fewer losses than its acceptors would."
             runbook: docs/run/alerts.md#synodmemberdown
         - alert: SynodMemberDown
           expr: max by (cluster, role, id) (changes(process_start_time_seconds{job="synod"}[15m])) > 3

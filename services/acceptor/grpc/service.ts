@@ -70,8 +70,6 @@ export interface ServiceParts {
   readonly peers: Peers;
   readonly sessions: Sessions;
   readonly followers: Followers;
-  /** `trim.holders` */
-  readonly holders: number;
   readonly status: () => Promise<AcceptorServiceStatusResponse>;
 }
 
@@ -122,7 +120,7 @@ export function acceptorService(parts: ServiceParts): ServedService {
       const core = present.core();
       // The answer must not say that a log does not exist, only because it is not inherited yet.
       if (core.gate !== undefined && request.log !== '') await onTip(core, request, call);
-      return logsResponse(core, request, parts.holders, [...followers.status()], names);
+      return logsResponse(core, request, [...followers.status()], names);
     },
   };
   return service(DEFINITION, handlers);
@@ -207,7 +205,7 @@ function namedBy({ configuration: id, configurationNumber: number = 1 }: Header)
 }
 
 async function onForget(
-  { present, followers, holders }: ServiceParts,
+  { present, followers }: ServiceParts,
   request: ForgetRequest,
   call: Call,
 ): Promise<ForgetResponse> {
@@ -234,7 +232,7 @@ async function onForget(
     'FAILED_PRECONDITION',
     refused.kind === 'space'
       ? `learner disk ${disk} is not forgotten: the journal is full (journal.bytes.max, or no space on the disk); free space first`
-      : `forgetting learner disk ${disk} would leave fewer than ${holders} learner disks (trim.holders) known to hold log ` +
+      : `forgetting learner disk ${disk} would leave fewer than ${core.machine.state.holdersNeeded()} learner disks known to hold log ` +
           `"${refused.log}" below its floor, slot ${refused.floor}, which acceptors no longer keep; use --force only if that may be lost`,
   );
 }

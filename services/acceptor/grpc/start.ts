@@ -41,7 +41,7 @@ import { Sessions } from '../sessions.ts';
 import type { FollowerPorts } from '../followers.ts';
 import { limitsOf, type Limits } from '../limits.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
-import { overQuota, statusResponse } from './status.ts';
+import { copiesOfTrimmed, overQuota, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
 import { objectionsTo } from './reach.ts';
@@ -157,7 +157,7 @@ class AcceptorProcess implements RunningAcceptor {
     this.#proposers = new ListedProposers(proposers, this.#host);
     this.sessions = new Sessions(streams, (owner) => this.#proposers.isAtAddress(owner));
     this.#learnerList = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
-    this.#learners = new ListedLearners(this.#learnerList);
+    this.#learners = new ListedLearners(this.#learnerList, config['trim.holders']);
     this.followers = new Followers(streams, this.#learners);
   }
 
@@ -204,7 +204,6 @@ class AcceptorProcess implements RunningAcceptor {
           peers: this.#peers,
           sessions: this.sessions,
           followers: this.followers,
-          holders: this.#config['trim.holders'],
           status: async () => ({ ...this.#status(), activity: await acceptorActivity(host.metrics) }),
         }),
         configurationService(own, this.#config.cluster, () => this.followers.size > 0),
@@ -281,10 +280,7 @@ class AcceptorProcess implements RunningAcceptor {
         bytesMax: config['journal.bytes.max'],
         // What waits for a slow disk may still have to be written above the limit, before a trim can free anything.
         reserveBytes: segmentBytes + Math.max(segmentBytes, this.#limits.queueBytes),
-        machine: {
-          graceMs: config['leader.grace'],
-          holders: config['trim.holders'],
-        },
+        machine: { graceMs: config['leader.grace'] },
         space: { logsMax: logsMaxOf(config), relief: RETENTION_LOG },
       },
       {
@@ -318,7 +314,7 @@ class AcceptorProcess implements RunningAcceptor {
         incarnation: newIncarnation(),
         replaceAfterMs: config['replace.after'],
         limits: this.#limits,
-        isListed: (learner) => this.#learners.doubt(learner) === undefined,
+        learners: this.#learners,
       },
       this.#ownPorts(),
     );
@@ -447,7 +443,8 @@ class AcceptorProcess implements RunningAcceptor {
     const own = this.configurations;
     return statusResponse(this.#host, own, {
       journalBytesMax: this.#config['journal.bytes.max'],
-      holders: this.#config['trim.holders'],
+      learners: this.#learners,
+      followingDisks: this.followers.countedDisks(),
       queues: this.#queues(own.core),
       links: this.#links(),
       syncMs: this.#disk?.syncMs,
@@ -509,10 +506,9 @@ class AcceptorProcess implements RunningAcceptor {
       sessions: () => this.sessions.size,
       followers: () => this.followers.size,
       holders_missing: () => {
-        const counted = [...this.followers.status()].flatMap(({ learner, doubt }) =>
-          doubt === undefined ? learner : [],
-        );
-        return Math.max(0, this.#config['trim.holders'] - new Set(counted).size);
+        const state = own.core?.machine.state;
+        if (state === undefined) return 0;
+        return Math.max(0, state.holdersNeeded() - copiesOfTrimmed(state, this.followers.countedDisks()));
       },
       followers_behind: () => this.followers.behind,
     });

@@ -21,6 +21,7 @@ import type {
 } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { FollowerStatus } from '../followers.ts';
+import type { ListedLearners } from '../listed-learners.ts';
 
 const LOGS_A_PAGE = 1_000;
 const REFUSED_MAX = 100;
@@ -29,7 +30,8 @@ type Journaled = Pick<Core, 'machine' | 'space'>;
 
 export interface StatusParts {
   readonly journalBytesMax: number;
-  readonly holders: number;
+  readonly learners: ListedLearners;
+  readonly followingDisks: readonly string[];
   readonly queues: Queue[];
   readonly links: Link[];
   readonly syncMs?: number | undefined;
@@ -41,7 +43,7 @@ export interface StatusParts {
 export function statusResponse(
   host: Host,
   { acceptor, disk, core }: Configurations,
-  { journalBytesMax, holders, queues, links, syncMs, silentBecause, refusal }: StatusParts,
+  { journalBytesMax, learners, followingDisks, queues, links, syncMs, silentBecause, refusal }: StatusParts,
 ): AcceptorServiceStatusResponse {
   // A standby has no part in the configuration, and no starts are counted for it.
   const standby = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
@@ -56,9 +58,11 @@ export function statusResponse(
       synced: writeOrNone(core.journal.synced),
       bytes: core.journal.bytes,
       bytesMax: journalBytesMax,
-      holders,
+      holders: core.machine.state.holdersNeeded(),
+      learners: learners.count(core.machine.state.learnerDisks.keys()),
+      copies: core.gate === undefined ? copiesOfTrimmed(core.machine.state, followingDisks) : undefined,
       hasRoom: core.journal.hasRoom,
-      ...keptFor(core, holders),
+      ...keptFor(core),
       syncUs: syncMs === undefined ? undefined : Math.round(syncMs * 1_000),
     },
     logs: core?.machine.state.logCount ?? 0,
@@ -69,11 +73,21 @@ export function statusResponse(
   };
 }
 
+/**
+ * How many of these learner disks hold all trimmed slots of a log, for the log where they are fewest. That can be less than the
+ * holders that are needed now: slots that three acceptors trimmed may be on only two disks after a change to five.
+ */
+export function copiesOfTrimmed(state: AcceptorState, disks: readonly string[]): number {
+  let fewest = disks.length;
+  for (const { floor, holders } of state.logs.values())
+    if (floor > 0) fewest = Math.min(fewest, disks.filter((disk) => (holders.get(disk)?.held ?? 0) >= floor).length);
+  return fewest;
+}
+
 /** Logs in the order of their names, from the one after `after` on. `names`: those of earlier answers. */
 export function logsResponse(
   { machine: { state }, space }: Journaled,
   request: AcceptorServiceLogsRequest,
-  holders: number,
   followers: readonly FollowerStatus[],
   names = new SortedNames(),
 ): AcceptorServiceLogsResponse {
@@ -87,7 +101,7 @@ export function logsResponse(
   }
   const byDisk = new Map(followers.map((follower) => [follower.disk, follower.learner]));
   return {
-    logs: chosen.slice(0, limit).map((each) => logStatus(each, holders, byDisk)),
+    logs: chosen.slice(0, limit).map((each) => logStatus(each, state.holdersNeeded(), byDisk)),
     more: chosen.length > limit,
     total: state.logCount,
     totalMax: space.limits.logsMax,
@@ -124,13 +138,12 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   if (agreed >= wanted) return '';
   const held = log.holders.filter((h) => h.held >= end).length;
   const slots = slotsText(log.floor, log.highest);
-  if (isHeldBack(log.holders, wanted))
-    return `${slots}: the log is stopped, and goes on at too few learners (trim.holders)`;
+  if (isHeldBack(log.holders, wanted)) return `${slots}: the log is stopped, and goes on at too few learners`;
   if (held < wanted) {
     // While a log is written, its last slots are always on their way to the disks.
     const heldTo = log.holders.map((h) => h.held).sort((a, b) => b - a)[wanted - 1] ?? 0;
     const lacking = slotsText(Math.max(log.floor, heldTo), log.highest);
-    return `${lacking}: held by ${held} of ${wanted} learner disks (trim.holders)`;
+    return `${lacking}: held by ${held} of ${wanted} learner disks`;
   }
   const compared = `learners compare digests every ${String(CHECKPOINT_SLOTS)} slots`;
   const agreedTo = log.holders.map((h) => h.agreed).sort((a, b) => b - a)[wanted - 1] ?? 0;
@@ -158,7 +171,8 @@ export function overQuota({ machine: { state }, space }: Journaled): string[] {
  * Which log the journal is kept for, for a person: the one with the most slots above its floor. Those that are stopped or
  * refused come first, because they wait for that person. Synod's own come last, unless the journal is full.
  */
-export function keptFor(core: Journaled, holders: number): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
+export function keptFor(core: Journaled): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
+  const holders = core.machine.state.holdersNeeded();
   const refused = new Set(overQuota(core));
   const refusedLogs = [...refused].sort().slice(0, REFUSED_MAX);
   let most: { log: LogRecord; isStopped: boolean; rank: number; slots: number } | undefined;

@@ -17,6 +17,9 @@ import type { Finding } from '../../../shared/membership/roster.ts';
 import { withNewer } from '../../../shared/membership/successor.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import type { Standing } from '../../../shared/wire/codec/succession.ts';
+import { toleratedLosses } from '../../../shared/paxos/quorum/losses.ts';
+import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { Core, TICK_MS } from '../core.ts';
 import type { CoreOptions, CorePorts } from '../core.ts';
 import { Changes } from './changes.ts';
@@ -34,7 +37,7 @@ import type { DataDirectory, Opened, Epoch } from './epoch.ts';
 import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
 import { Sources } from './sources.ts';
 
-export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'limits' | 'isListed'> {
+export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'limits' | 'learners'> {
   readonly first: FirstSettings;
 }
 
@@ -383,8 +386,11 @@ export class Configurations implements Own {
     const named = { id: own?.id ?? this.#options.first.id, number };
     const endpoints = own?.members ?? this.listed;
     const roster = own === undefined || number === 1 ? opened.roster : withRoster(opened.roster, own);
+    const acceptors = endpoints.map(({ acceptor }) => acceptor);
+    const setting = own?.quorum ?? this.#options.first.quorum;
+    const losses = acceptors.length < ACCEPTORS_MIN ? 0 : toleratedLosses(quorumSystem(setting, acceptors));
     const core: Core = new Core(
-      { ...this.#options, ...opened, roster, disk: this.disk, acceptors: endpoints.map(({ acceptor }) => acceptor) },
+      { ...this.#options, ...opened, roster, disk: this.disk, acceptors, losses },
       {
         ...this.#ports,
         ...streamsWhile(() => epoch.isHeard, this.#ports),

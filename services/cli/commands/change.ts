@@ -13,7 +13,7 @@ import {
   agreeingText,
   doneLines,
   historyLines,
-  lossesOf,
+  machineLossesOf,
   outNow,
   outThen,
   planLines,
@@ -117,10 +117,10 @@ function idOf(given: string): number {
 function plannedJson(plan: Plan): object {
   const { present, successor } = plan;
   const survives = {
-    before: lossesOf(present),
-    beforeNow: lossesOf(present, outNow(plan)),
-    after: lossesOf(successor),
-    afterNow: lossesOf(successor, outThen(plan)),
+    before: machineLossesOf(plan, present),
+    beforeNow: machineLossesOf(plan, present, outNow(plan)),
+    after: machineLossesOf(plan, successor),
+    afterNow: machineLossesOf(plan, successor, outThen(plan)),
   };
   return { stage: 'planned', ...plan, survives, warnings: warningsOf(plan) };
 }

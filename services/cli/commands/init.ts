@@ -1,4 +1,8 @@
 /** `synodctl init`: creates a cluster, or adopts one. Every step is skipped if it is done, so it can always be run again. */
+import { fewLearnersText } from '../../../shared/ops/configuration/words.ts';
+import { recommendedLearners } from '../../../shared/paxos/quorum/losses.ts';
+import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -48,6 +52,7 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   const record = await recordOf(site, { name: options.name, cluster: given === '' ? undefined : given });
   const { cluster } = record;
   say(`The id of the cluster is ${cluster}.`);
+  for (const warning of learnerWarnings(site)) say(warning);
   const hasTls = site.holders.length > 0;
   if (hasTls && options.certificates === 'made') await provideCertificates(site, record, say);
   if (!hasTls) say('All members are on loopback, so they get a secret, and no certificates.');
@@ -76,6 +81,13 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   }
   for (const line of ['', 'To connect:', ...site.usage()]) say(line);
   return EXIT.ok;
+}
+
+function learnerWarnings({ acceptors, learners, settings }: Site): string[] {
+  if (learners === undefined || acceptors.size < ACCEPTORS_MIN) return [];
+  const quorum = quorumSystem(settings['SYNOD_QUORUM'] ?? 'majority', [...acceptors.keys()]);
+  if (learners >= recommendedLearners(quorum)) return [];
+  return [`Warning: ${fewLearnersText(quorum, learners)}`];
 }
 
 async function siteOf(options: InitOptions, { env }: Io): Promise<Site> {

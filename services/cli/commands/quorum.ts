@@ -141,6 +141,7 @@ const LEGEND = [
   'phase 2  acceptors that must vote: to choose a value, whoever leads already',
   'fast     acceptors that must vote: to choose a value at a fast ballot',
   'A range such as "1 to 2" means: survives any one loss, and some losses of two.',
+  'Trimmed values survive N losses only on N + 1 learners: run at least N + 2.',
   'The fewer acceptors one phase needs, the more the other needs.',
   'There are also weighted systems, explicit sets and larger sizes: see --help.',
 ];

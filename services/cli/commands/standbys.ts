@@ -5,7 +5,7 @@ import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
 import type { Member } from '../../../shared/ops/member.ts';
 import { shellText } from '../../../shared/ops/text.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
-import { STATUS_WORDS } from '../../../shared/ops/diagnosis/findings.ts';
+import { isPartialOutage, STATUS_WORDS } from '../../../shared/ops/diagnosis/findings.ts';
 
 /** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
 export function standbyNote({ standby }: Member): string {
@@ -19,7 +19,8 @@ export const STANDBY_WITHOUT_QUORUM =
 /** Whether standbys can be made members. Undefined: something else is wrong, and all that a standby says may matter. */
 export function prospectOfStandbys({ canDecide, verdict, voters }: Diagnosis): 'can join' | 'no quorum' | undefined {
   const word = STATUS_WORDS[verdict.reason.code];
-  if (canDecide !== true && word !== 'NO QUORUM' && word !== 'NO PROPOSER') return undefined;
+  const canChoose = canDecide === true || isPartialOutage(verdict.reason);
+  if (!canChoose && word !== 'NO QUORUM' && word !== 'NO PROPOSER') return undefined;
   return voters.canReconfigure ? 'can join' : 'no quorum';
 }
 

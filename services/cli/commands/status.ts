@@ -14,7 +14,7 @@ import type { CommonOptions, Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
-import { ageText, bytesText, showLine } from '../../../shared/ops/text.ts';
+import { ageText, bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
@@ -60,7 +60,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
   const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
-  const { canDecide, backup = null } = diagnosis;
+  const { canDecide, survives, backup = null } = diagnosis;
   const { summary } = summaryOf(diagnosis);
   const prospect = prospectOfStandbys(diagnosis);
   const standbys = prospect === 'can join' && !context.json ? waitingStandbys(members) : [];
@@ -79,7 +79,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const verdict = diagnosis.verdict.reason.code;
   if (context.json)
     context.io.out(
-      JSON.stringify({ canDecide, summary, verdict, findings, configuration, backup, members: rows, logs }),
+      JSON.stringify({ canDecide, survives, summary, verdict, findings, configuration, backup, members: rows, logs }),
     );
   else if (!nobody) {
     const sheet = new Sheet(context.io);
@@ -89,6 +89,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [
       ...quorumLines(rows),
+      ...survivalLines(survives),
       ...configurationLines(configuration),
       ...backupLines(diagnosis),
       ...faultLines(rows),
@@ -308,6 +309,14 @@ function quorumLines(rows: readonly MemberRow[]): string[] {
   return [...who].map(
     ([quorum, members]) => `quorums DIFFER, so that members refuse one another  ${quorum}: ${members.join(', ')}`,
   );
+}
+
+/** `survives  the loss of any 2 machines` */
+function survivalLines(losses: number | null): string[] {
+  if (losses === null) return [];
+  return [
+    `survives  ${losses === 0 ? 'no further loss for certain' : `the loss of any ${countText(losses, 'machine')}`}`,
+  ];
 }
 
 /** Said once for all members that allow faults and have none. */

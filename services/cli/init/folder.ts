@@ -15,7 +15,7 @@ import { makeFolder, replaceFile } from '../../../shared/process/files.ts';
 import { shellText } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { pemIn, textIn } from '../../../shared/ops/cert/read.ts';
-import { addressesOf, isOnLoopback, membersOf } from './members.ts';
+import { addressesOf, isOnLoopback, learnersBeside, membersOf } from './members.ts';
 import type { Member } from './members.ts';
 import { OPERATOR, RECORD } from './site.ts';
 import type { Files, Holder, Settings, Site } from './site.ts';
@@ -35,6 +35,7 @@ export interface FolderOptions extends Readonly<Partial<Record<`${RoleName}s`, s
 
 export class Folder implements Site {
   readonly acceptors: ReadonlyMap<number, string>;
+  readonly learners: number;
   readonly holders: readonly Holder[];
   readonly settings: Settings;
   readonly reset = 'give another --dir';
@@ -49,12 +50,15 @@ export class Folder implements Site {
     this.#dir = resolve(options.dir);
     this.settings = parseEnv(textIn(join(this.#dir, 'cluster.env')) ?? '') as Settings;
     const lists: Record<string, string> = {};
-    this.#members = ROLES.flatMap((role) => {
+    const members: Member[] = [];
+    for (const role of ROLES) {
       const [name, flag] = [`SYNOD_${role.toUpperCase()}S`, options[`${role}s`]];
-      const given = flag ?? this.settings[name];
+      const given = flag ?? this.settings[name] ?? (role === 'learner' ? learnersBeside(members) : undefined);
       lists[name] = given ?? '';
-      return membersOf(role, given, given === flag ? `--${role}s` : `${name} of cluster.env`);
-    });
+      members.push(...membersOf(role, given, given === flag ? `--${role}s` : `${name} of cluster.env`));
+    }
+    this.#members = members;
+    this.learners = members.filter(({ role }) => role === 'learner').length;
     this.#lists = lists;
     this.acceptors = addressesOf(this.#members.filter(({ role }) => role === 'acceptor'));
     if (options.acceptors !== undefined && (this.acceptors.size < ACCEPTORS_MIN || this.acceptors.size > ACCEPTORS_MAX))

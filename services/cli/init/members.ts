@@ -26,6 +26,12 @@ export function membersOf(role: RoleName, given: string | undefined, from: strin
   });
 }
 
+/** A learner beside each acceptor, 200 ports above it as in the usual 7101 and 7301. That is enough for any quorum system. */
+export function learnersBeside(members: readonly Member[]): string {
+  const acceptors = members.filter(({ role }) => role === 'acceptor');
+  return acceptors.map(({ id, address, port }) => `${id}=${address.replace(/\d+$/, String(port + 200))}`).join();
+}
+
 export function addressesOf(members: readonly Member[]): Map<number, string> {
   return new Map(members.map(({ id, address }) => [id, address]));
 }

@@ -24,6 +24,8 @@ export const OPERATOR = 'operator';
 export interface Site {
   /** The addresses of the first acceptors. */
   readonly acceptors: ReadonlyMap<number, string>;
+  /** The number of learners, unless they are found by DNS. */
+  readonly learners?: number;
   /** Empty for a cluster on loopback, which has a secret instead of certificates. */
   readonly holders: readonly Holder[];
   /** The settings that an earlier run, or the operator, has left. */

@@ -9,7 +9,8 @@ import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
-import { NEW_LEARNERS } from '../../../shared/client/local-ports.ts';
+import { recommendedLearners } from '../../../shared/paxos/quorum/losses.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { INCOMPLETE, writeRestored } from '../../../shared/journal/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import {
@@ -249,7 +250,8 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
 }
 
 function writeClusterFile({ into, cluster, acceptors, quorum }: Plan): void {
-  const kept = { format: 1, cluster, acceptors: acceptors.length, quorum, learners: NEW_LEARNERS };
+  const learners = recommendedLearners(quorumSystem(quorum, acceptors));
+  const kept = { format: 1, cluster, acceptors: acceptors.length, quorum, learners };
   replaceFile(join(into, CLUSTER_FILE), `${JSON.stringify(kept, null, 2)}\n`);
 }
 

@@ -111,7 +111,7 @@ export class EndedLogs {
         reject(
           new SynodError(
             'DEADLINE_EXCEEDED',
-            `log "${log}" is being ended, and that goes on by itself: acceptors drop a log when as many learners as trim.holders says have applied the command. Until then it may take values, which go with it. If this lasts, synodctl status shows learners that are down or not listed`,
+            `log "${log}" is being ended, and that goes on by itself: acceptors drop a log when enough learners have applied the command. Until then it may take values, which go with it. If this lasts, synodctl status shows learners that are down or not listed`,
             'unknown',
           ),
         );

@@ -23,6 +23,7 @@ import type { Standing } from '../../wire/codec/succession.ts';
 import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
+import type { Holding } from '../diagnosis/durability.ts';
 import { shellText } from '../text.ts';
 import { believed } from '../later.ts';
 
@@ -55,6 +56,8 @@ export interface Plan {
   readonly cutOff?: readonly number[];
   /** From `examined`: see `endsLearning`. */
   readonly isUnlearned?: boolean;
+  /** From `examined`: how many learners there are, and how many of them hold the trimmed values. */
+  readonly holding?: Holding | undefined;
   readonly unreached?: readonly Unreached[];
   /** For people: the proposers and learners that have not told whether they reach the new members, each with the reason. */
   readonly unchecked?: readonly string[];

@@ -4,6 +4,7 @@ import { gather } from '../gather.ts';
 import type { Member } from '../member.ts';
 import { answering, heardBy } from '../member.ts';
 import type { Reach } from '../reach.ts';
+import { findHolding } from '../diagnosis/durability.ts';
 import { maskOf, Voters } from '../diagnosis/voters.ts';
 import { idsOf, newcomersOf, quorumOf } from '../../membership/configuration.ts';
 import type { Configuration } from '../../membership/configuration.ts';
@@ -19,7 +20,7 @@ export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
   const checked = await checkNewcomers(plan, members, reachAsker(reach));
   const heard = (role: RoleName): number[][] => answering(role, members).map(({ said }) => heardBy(said, 'acceptor'));
   const isUnlearned = endsLearning(plan.present, plan.successor, heard('proposer'), heard('learner'));
-  return { ...plan, cutOff: cutOffAmong(members), isUnlearned, ...checked };
+  return { ...plan, cutOff: cutOffAmong(members), isUnlearned, holding: findHolding(members), ...checked };
 }
 
 /** The acceptors that answer and cannot vote. Of those that do not answer here, the plan knows more. */

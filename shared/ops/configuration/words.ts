@@ -1,12 +1,15 @@
 /** A change of the acceptors, for people: before it, while it goes on, and when it is done. */
 import { join } from 'node:path';
 import { START } from '../../client/local-ports.ts';
-import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
+import { idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
 import type { Configuration } from '../../membership/configuration.ts';
 import { changeText, differencesOf } from '../../membership/differences.ts';
-import { bitCount } from '../../paxos/quorum/quorum.ts';
+import { recommendedLearners, toleratedLosses } from '../../paxos/quorum/losses.ts';
+import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { limitByLearners } from '../diagnosis/durability.ts';
 import { table } from '../table.ts';
+import { countText } from '../text.ts';
 import type { Plan } from './acceptors.ts';
 import { previousOf } from './progress.ts';
 import type { MemberProgress, Progress, View } from './progress.ts';
@@ -16,10 +19,13 @@ const STALLED_MS = DEFAULT_TIMING.callMs;
 
 /** How many acceptors can be lost, whichever they are, besides the unreachable ones, with elections and writes going on. −1: no quorum. */
 export function lossesOf(configuration: Configuration, silent: readonly number[] = []): number {
-  const quorum = quorumOf(configuration);
   const up = idsOf(configuration).reduce((set, id, at) => (silent.includes(id) ? set : set | (1 << at)), 0);
-  const fatal = Array.from({ length: up + 1 }, (_, lost) => lost).filter((lost) => !hasBothQuorums(quorum, up & ~lost));
-  return Math.min(...fatal.map(bitCount)) - 1;
+  return toleratedLosses(quorumOf(configuration), up);
+}
+
+/** The same for whole machines: a learner with the trimmed values must be left, too. */
+export function machineLossesOf({ holding }: Plan, configuration: Configuration, silent?: readonly number[]): number {
+  return limitByLearners(lossesOf(configuration, silent), holding);
 }
 
 /** The present members that do not vote. */
@@ -46,8 +52,8 @@ export function planLines(plan: Plan): string[] {
     when,
     idsOf(each).join(', '),
     quorumOf(each).name,
-    lossText(lossesOf(each)),
-    silent.length === 0 ? 'all answer' : outText(silent, lossesOf(each, silent)),
+    lossText(machineLossesOf(plan, each)),
+    silent.length === 0 ? 'all answer' : outText(silent, machineLossesOf(plan, each, silent)),
   ];
   return [
     `Configuration ${successor.number} would follow: ${changeText([present], successor)}.`,
@@ -85,7 +91,7 @@ const RISKS = {
   noGain: 'the cluster gets more acceptors, and survives no more losses than before.',
 } as const;
 
-export type Risk = keyof typeof RISKS | 'full' | 'stops' | 'unreached' | 'unchecked';
+export type Risk = keyof typeof RISKS | 'full' | 'stops' | 'unreached' | 'unchecked' | 'fewLearners' | 'fewCopies';
 
 export function warningsOf(plan: Plan): string[] {
   return risksOf(plan).map(({ text }) => text);
@@ -114,12 +120,35 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
       text: `the disk of acceptor ${acceptor} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
     })),
     ...reachRisks(plan),
+    ...learnerRisks(plan),
     // A cluster that stands still already is not stopped by the change.
     ...(then < 0 && !isRefused && lossesOf(present, outNow(plan)) >= 0
       ? [{ kind: 'stops' as const, text: stops }]
       : []),
     ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
   ];
+}
+
+/** More acceptors survive more losses only if enough learners hold the values that acceptors trim. */
+function learnerRisks({ present, successor, holding }: Plan): Remark<Risk>[] {
+  if (holding === undefined) return [];
+  const { learners, copies } = holding;
+  const [losses, wanted] = [lossesOf(successor), recommendedLearners(quorumOf(successor))];
+  if (learners < wanted && wanted > recommendedLearners(quorumOf(present)))
+    return [{ kind: 'fewLearners', text: fewLearnersText(quorumOf(successor), learners) }];
+  if (copies > losses || losses <= lossesOf(present)) return [];
+  const text = `only ${copies} of the ${learners} learners run and hold all trimmed values. The cluster survives more losses once the others do.`;
+  return [{ kind: 'fewCopies', text }];
+}
+
+/** Says what follows from having fewer learners than are recommended for this quorum system. */
+export function fewLearnersText(quorum: QuorumSystem, learners: number): string {
+  const wanted = recommendedLearners(quorum);
+  const effect =
+    learners > toleratedLosses(quorum)
+      ? 'nothing is trimmed while one is down'
+      : `losing ${countText(learners, 'machine')} can lose data`;
+  return `these acceptors need ${wanted} learners. With ${learners}, ${effect}. Add ${wanted - learners} more.`;
 }
 
 function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {

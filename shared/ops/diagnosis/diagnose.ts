@@ -1,9 +1,12 @@
 /** What is wrong with a cluster. `synodctl status`, `top` and the console only draw the result. */
+import { toleratedLosses } from '../../paxos/quorum/losses.ts';
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, failsCheck, heardBy, isSame, isUnreachable, linkOf, ofRole, processOf, whoOf } from '../member.ts';
 import type { Member, Who } from '../member.ts';
 import { backupOf, backupProblems } from './backup.ts';
+import { findHolding, limitByLearners, survivedLosses } from './durability.ts';
+import type { Holding } from './durability.ts';
 import { finding, POLICIES } from './findings.ts';
 import type { Finding, Problem, Verdict } from './findings.ts';
 import {
@@ -32,8 +35,11 @@ export interface Snapshot {
 }
 
 export interface Diagnosis {
-  /** Null: the members that answer do not tell. */
+  /** False while any log or store cannot be written. Null if the members that answer do not tell. */
   readonly canDecide: boolean | null;
+  /** How many more machines may be lost, whichever they are. Null without a quorum, or if that is not known. */
+  readonly survives: number | null;
+  readonly holding: Holding | undefined;
   readonly verdict: Finding<Verdict>;
   /** Causes come before their effects. */
   readonly findings: readonly Finding[];
@@ -59,6 +65,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   );
   const { logs, findings: ofLogs } = examineLogs(members, voters, logsMax, past);
   const backup = backupOf(members);
+  const holding = findHolding(members);
   const found = [
     ...duplicates(listed),
     ...members.flatMap((member) => memberFindings(member, voters, hearings)),
@@ -66,13 +73,25 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ...linkFindings(hearings, away.map(whoOf)),
     ...otherLinkFindings(members),
     ...ofLogs,
-    ...[...clusterProblems(listed, voters), ...backupProblems(backup)].map((problem) => finding(problem)),
+    ...[...clusterProblems(listed, voters, holding), ...backupProblems(backup)].map((problem) => finding(problem)),
   ];
   const findings = found
     .map((each): Finding => (isEffect(each, found, members, voters) ? { ...each, severity: 'info' } : each))
     .sort((a, b) => ORDER.indexOf(a.reason.code) - ORDER.indexOf(b.reason.code));
   const severity = reason.code === 'ok' ? 'info' : canDecide === false ? 'error' : 'warning';
-  return { canDecide, verdict: { reason, severity }, findings, members, voters, hearings, logs, backup };
+  const survives = survivedLosses(voters, holding);
+  return {
+    canDecide,
+    survives,
+    holding,
+    verdict: { reason, severity },
+    findings,
+    members,
+    voters,
+    hearings,
+    logs,
+    backup,
+  };
 }
 
 /** A member that answers goes first. A standby under its id stands for it only if its own address is not known. */
@@ -116,7 +135,11 @@ function duplicates(members: readonly Member[]): Finding[] {
 }
 
 /** What is no single member's fault. */
-function* clusterProblems(members: readonly Member[], voters: Voters): Generator<Problem> {
+function* clusterProblems(
+  members: readonly Member[],
+  voters: Voters,
+  holding: Holding | undefined,
+): Generator<Problem> {
   const learners = ofRole('learner', members);
   const areLearnersAsked = learners.length > 0 && learners.every(({ absent }) => absent !== 'not asked');
   // Operators take a plain OK as leave to replace a disk, so it needs an answer from every learner.
@@ -129,7 +152,11 @@ function* clusterProblems(members: readonly Member[], voters: Voters): Generator
   if (!learners.some(isUnreachable)) {
     const logs = common(answering('learner', members).map(({ said }) => unservedBy(said)));
     if (logs.length > 0 && areLearnersAsked) yield { code: 'log-unavailable', logs };
-    if (lacksHolders(members, voters)) yield { code: 'few-holders' };
+    const needed = Math.max(0, ...answering('acceptor', members).map(({ said }) => said.status.journal?.holders ?? 0));
+    const losses = voters.quorum === undefined ? 0 : toleratedLosses(voters.quorum);
+    if (lacksHolders(members, voters)) yield { code: 'few-holders', needed };
+    else if (holding !== undefined && limitByLearners(losses, holding) < losses)
+      yield { code: 'few-copies', losses, ...holding };
   }
   const versions = members.flatMap(({ said }) =>
     typeof said === 'string' ? [] : (said.status.process?.version ?? []),
@@ -137,7 +164,7 @@ function* clusterProblems(members: readonly Member[], voters: Voters): Generator
   if (new Set(versions).size > 1) yield { code: 'versions-differ', versions: [...new Set(versions)].sort() };
 }
 
-/** Whether no quorum of acceptors hears as many listed learners as `trim.holders`. Nothing else notices one that DNS has dropped. */
+/** Whether no quorum of acceptors hears as many listed learners as trimming needs. Nothing else notices one that DNS has dropped. */
 function lacksHolders(members: readonly Member[], voters: Voters): boolean {
   const lacking = answering('acceptor', members).flatMap(({ id, said, standby }) => {
     const holders = heardBy(said, 'learner').filter((each) => linkOf(said, 'learner', each)?.doubt === undefined);

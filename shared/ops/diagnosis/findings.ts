@@ -11,7 +11,7 @@ export interface Votes {
   readonly needed: number | null;
 }
 
-/** The answer to an operator's first question: can values be chosen, and if not, why? */
+/** The answer to an operator's first question: can every log and store be written, and if not, why? */
 export type Verdict =
   | { readonly code: 'ok' }
   | { readonly code: 'pending'; readonly members: readonly Who[] }
@@ -39,7 +39,14 @@ export type Verdict =
       readonly holders: readonly Who[];
     }
   | { readonly code: 'no-proposer-ready' }
-  | { readonly code: 'logs-refused'; readonly logs: readonly string[] };
+  | { readonly code: 'logs-refused'; readonly logs: readonly string[] }
+  | { readonly code: 'logs-stopped'; readonly logs: readonly string[] }
+  | { readonly code: 'stores-full'; readonly stores: readonly string[] };
+
+/** Whether the verdict is about some logs or stores only, while the others can be written. */
+export function isPartialOutage({ code }: Verdict): boolean {
+  return code === 'values-missing' || code === 'logs-refused' || code === 'logs-stopped' || code === 'stores-full';
+}
 
 /** `why` is what a member said itself. It is shown, and never read. */
 export type Problem =
@@ -63,7 +70,7 @@ export type Problem =
     }
   | { readonly code: 'cannot-write' }
   | { readonly code: 'log-refused'; readonly logs: readonly string[] }
-  | { readonly code: 'store-full'; readonly log: string; readonly url: string }
+  | { readonly code: 'store-full'; readonly store: string; readonly url: string }
   | { readonly code: 'leader-lost'; readonly logs: readonly string[] }
   | { readonly code: 'not-elected'; readonly logs: readonly string[] }
   | { readonly code: 'log-unavailable'; readonly logs: readonly string[] }
@@ -76,7 +83,9 @@ export type Problem =
   | { readonly code: 'lacks-quorum'; readonly phase: 1 | 2 }
   | { readonly code: 'proposers-partitioned' }
   | { readonly code: 'learners-partitioned' }
-  | { readonly code: 'few-holders' }
+  | { readonly code: 'few-holders'; readonly needed: number }
+  /** The acceptors survive `losses`, but trimmed values are on only `copies` of the `learners`. */
+  | { readonly code: 'few-copies'; readonly losses: number; readonly copies: number; readonly learners: number }
   | { readonly code: 'backup-old'; readonly minutes: number }
   | { readonly code: 'not-ready'; readonly why: string }
   | { readonly code: 'not-asked'; readonly role: RoleName }
@@ -138,6 +147,7 @@ export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   lag: { severity: 'warning' },
   'learner-unlisted': { severity: 'warning' },
   'few-holders': { severity: 'warning', isInSummary: true },
+  'few-copies': { severity: 'warning', isInSummary: true, graceMs: 2 * tickMs },
   'not-ready': { severity: 'warning', isInSummary: true },
   'leader-lost': { severity: 'error', graceMs: 1.5 * tickMs },
   'not-elected': { severity: 'error', graceMs: 1.5 * tickMs },
@@ -176,4 +186,6 @@ export const STATUS_WORDS = {
   'values-missing': 'VALUES MISSING',
   'no-proposer-ready': 'NOT READY',
   'logs-refused': 'LOGS REFUSED',
+  'logs-stopped': 'LOGS STOPPED',
+  'stores-full': 'STORE FULL',
 } as const satisfies Record<Verdict['code'], string>;

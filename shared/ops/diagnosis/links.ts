@@ -126,7 +126,7 @@ export function areProposersPartitioned(members: readonly Member[]): boolean {
   return ids.some((hearer) => ids.some((other) => misses('proposer', members, hearer, other)));
 }
 
-/** Whether too few learners hear each other for `trim.holders`, or none. They compare only if messages go both ways. */
+/** Whether too few learners hear each other for acceptors to trim, or none. They compare only if messages go both ways. */
 export function areLearnersPartitioned(members: readonly Member[]): boolean {
   const learners = answering('learner', members);
   const fails = (a: number, b: number): boolean => misses('learner', members, a, b);

@@ -1,6 +1,5 @@
 /** What is wrong with a single member, by its own word or because it does not answer. */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
-import { storeLog } from '../../kv/log.ts';
 import { STORES_LOG } from '../../machine/machines.ts';
 import { isRefusal } from '../../membership/refusals.ts';
 import { heardBy, isReady, isUnreachable } from '../member.ts';
@@ -85,7 +84,7 @@ function* ofLearner(said: SaidBy<'learner'>): Generator<Problem> {
   if (stalled.length > 0) yield { code: 'log-stalled', logs: stalled };
   if (lacksProposer) yield { code: 'cannot-write' };
   const full = stores.find(({ isFull }) => isFull);
-  if (full !== undefined) yield { code: 'store-full', log: storeLog(full.number), url: full.url };
+  if (full !== undefined) yield { code: 'store-full', store: full.name, url: full.url };
   const failed = stores.find(({ failure }) => failure !== '');
   if (failed !== undefined) yield { code: 'store-unserved', why: failed.failure };
 }

@@ -207,12 +207,28 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     en: [
       'some logs take no new values',
       `too many acceptors have no room for ${logsText(logs).en}`,
-      'Other logs go on. There is room again once enough learners hold the old values (trim.holders).',
+      'Other logs go on. There is room again once enough learners hold the old values.',
     ],
     zh: [
       '部分日志不接收新值',
       `太多接受者没有空间留给${logsText(logs).zh}`,
-      '其他日志照常运行。足够多的学习者持有旧值（trim.holders）后，空间就会释放。',
+      '其他日志照常运行。足够多的学习者持有旧值后，空间就会释放。',
+    ],
+  }),
+  'logs-stopped': ({ logs }) => ({
+    en: ['some logs are stopped', `${logsText(logs).en} cannot be written`, `Other logs go on. See ${statusOf(logs)}`],
+    zh: ['部分日志已停止', `${logsText(logs).zh}无法写入`, `其他日志照常运行。参见 ${statusOf(logs)}`],
+  }),
+  'stores-full': ({ stores }) => ({
+    en: [
+      'a store is full',
+      `the alarm NOSPACE refuses new data in ${stores.length === 1 ? 'store' : 'stores'} ${stores.join(', ')}`,
+      'Reads and deletions still work. See docs/run/alerts.md#synodstorefull',
+    ],
+    zh: [
+      '有存储已写满',
+      `存储 ${stores.join('、')} 触发了 NOSPACE 告警，拒绝新数据`,
+      '读取和删除不受影响。参见 docs/run/alerts.md#synodstorefull',
     ],
   }),
 
@@ -304,27 +320,27 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     en: [
       'refuses values',
       `${who.en} refuses new values for ${logsText(logs).en}`,
-      'A log gets a part of the journal. It is freed once enough learners hold the values (trim.holders).',
+      'A log gets a part of the journal. It is freed once enough learners hold the values.',
     ],
     zh: [
       '拒绝新值',
       `${who.zh} 拒绝${logsText(logs).zh}的新值`,
-      '每个日志只能使用磁盘日志的一部分。足够多的学习者持有这些值（trim.holders）后才会释放。',
+      '每个日志只能使用磁盘日志的一部分。足够多的学习者持有这些值后才会释放。',
     ],
   }),
-  'store-full': ({ log, url }, who) => {
+  'store-full': ({ store, url }, who) => {
     const endpoint = url === '' ? 'HOST:PORT' : shellText(url.replace(/^https?:\/\//, ''));
     const command = `synodctl kv alarm --off --endpoint ${endpoint}`;
     return {
       en: [
         'refuses values',
         `${who.en} has a store that refuses new data`,
-        `The store with the log ${log} has the alarm NOSPACE. Make room, then run: ${command}`,
+        `Store ${store} has the alarm NOSPACE. Make room, then run: ${command}`,
       ],
       zh: [
         '拒绝新值',
         `${who.zh} 有存储拒绝新数据`,
-        `日志为 ${log} 的存储触发了 NOSPACE 告警。请先腾出空间，再运行：${command}`,
+        `存储 ${store} 触发了 NOSPACE 告警。请先腾出空间，再运行：${command}`,
       ],
     };
   },
@@ -416,18 +432,37 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     ],
     zh: ['链路中断', '能互相连接的学习者太少', '它们无法比对日志，磁盘日志可能被写满。请检查 --learners 和防火墙。'],
   }),
-  'few-holders': () => ({
+  'few-holders': ({ needed }) => ({
     en: [
       'too few learners',
-      'acceptors count fewer learners than trim.holders',
-      'They drop no new votes, and no log can be ended. Start the missing learners.',
+      `acceptors hear fewer than the ${needed} learners that must hold a value before it is trimmed`,
+      'The journals grow, and no log can be ended. Start the missing learners.',
     ],
     zh: [
       '学习者太少',
-      '接受者计入的学习者少于 trim.holders',
-      '它们不会丢弃新的投票，日志也无法结束。请启动缺少的学习者。',
+      `一个值须由 ${needed} 个学习者持有才能裁剪，而接受者听到的学习者不足此数`,
+      '磁盘日志会不断增长，日志也无法结束。请启动缺少的学习者。',
     ],
   }),
+  'few-copies': ({ losses, copies, learners }) => {
+    const more = losses + 2 - learners;
+    const advice =
+      learners > losses
+        ? text('Wait until the other learners have caught up.', '请等待其他学习者追上。')
+        : text(`Add ${countText(more, 'learner')}.`, `请增加 ${more} 个学习者。`);
+    return {
+      en: [
+        'too few copies',
+        `trimmed values are on only ${countText(copies, 'learner')}, so losing ${countText(copies, 'machine')} can lose data`,
+        `The acceptors would survive that. ${advice.en}`,
+      ],
+      zh: [
+        '副本太少',
+        `已裁剪的值只在 ${copies} 个学习者上，失去 ${copies} 台机器就可能丢失数据`,
+        `接受者本可以容忍这样的失效。${advice.zh}`,
+      ],
+    };
+  },
   'backup-old': ({ minutes }) => ({
     en: [
       'backup is old',

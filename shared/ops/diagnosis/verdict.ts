@@ -1,6 +1,7 @@
-/** Whether the cluster can choose values now. The first obstacle on the way of a proposal is the verdict. */
+/** Whether every log and store can be written now. The first obstacle on the way of a proposal is the verdict. */
 import { isProbeLog, LIMITS } from '../../base/limits.ts';
 import { NoAnswer } from '../../host/discovery/directory.ts';
+import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
 import { isAnotherHeard, unknownAcceptors } from '../configured.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, failsCheck, heardBy, isReady, isUnreachable, ofRole, whoOf } from '../member.ts';
@@ -59,8 +60,8 @@ function electing(members: readonly Member[], voters: Voters): Judgment | undefi
   if (voters.canElect(voters.up) && isReached) return undefined;
   if (answering('proposer', members).every(({ said }) => said.status.led === 0)) return [false, { code: 'no-leaders' }];
   // No learner can hear a phase-1 quorum now, but one that runs still sends session tables.
-  const unlearned = withoutLearner(voters);
-  return unlearned[0] !== true && noneIs('learner', members, () => true) ? unlearned : [true, { code: 'no-elections' }];
+  if (noneIs('learner', members, () => true)) return withoutLearner(voters);
+  return [true, { code: 'no-elections' }];
 }
 
 /** Enough acceptors can vote. What is left to go wrong is with proposers, learners and single logs. */
@@ -73,12 +74,43 @@ function serving(members: readonly Member[], voters: Voters): Judgment {
   if (noneIs('learner', members, (said) => voters.canElect(heardBy(said, 'acceptor')))) return withoutLearner(voters);
   const isNoneReady = noneIs('proposer', members, isReady);
   const missing = missingValues(members);
-  if (missing !== undefined) return [isNoneReady ? null : true, missing];
+  if (missing !== undefined) return [false, missing];
   // Each of the checks before may have been passed by another proposer.
   if (isNoneReady || (areAll && !connected(voters).some((each) => hasCurrentLearner(each, members))))
     return [null, { code: 'no-proposer-ready' }];
-  const logs = [...new Set(members.flatMap(({ said }) => refusedLogs(said)))].filter((log) => voters.lacksRoom(log));
-  return [true, logs.length > 0 ? { code: 'logs-refused', logs: logs.sort() } : { code: 'ok' }];
+  const outage = findPartialOutage(members, voters);
+  return outage === undefined ? [true, { code: 'ok' }] : [false, outage];
+}
+
+/** Finds logs or stores that cannot be written although the cluster can choose values. */
+function findPartialOutage(members: readonly Member[], voters: Voters): Verdict | undefined {
+  const stopped = stoppedLogs(members);
+  if (stopped.length > 0) return { code: 'logs-stopped', logs: stopped };
+  const refused = new Set(members.flatMap(({ said }) => refusedLogs(said)));
+  const logs = [...refused].filter((log) => voters.lacksRoom(log)).sort();
+  if (logs.length > 0) return { code: 'logs-refused', logs };
+  const stores = answering('learner', members).flatMap(({ said }) => said.status.stores);
+  const full = new Set(stores.filter(({ isFull }) => isFull).map(({ name }) => name));
+  return full.size > 0 ? { code: 'stores-full', stores: [...full].sort() } : undefined;
+}
+
+/** The logs that no running learner serves, and those that a proposer has stopped and no other one leads. */
+function stoppedLogs(members: readonly Member[]): string[] {
+  const learners = answering('learner', members).map(({ said }) => said);
+  const unserved = mayAnotherLearnerRun(members) ? [] : common(learners.map(unservedBy));
+  const proposers = answering('proposer', members).map(({ said }) => said);
+  const isLed = (log: string): boolean =>
+    proposers.some(({ logs }) => logs.some((each) => each.log === log && each.leading === Leading.LEADING_LEADS));
+  const unled = proposers.flatMap(({ status }) => status.stoppedLogs).filter((log) => !isLed(log));
+  return [...new Set([...unserved, ...unled])].filter((log) => !isProbeLog(log)).sort();
+}
+
+/** Whether a learner that did not answer here may be running, because nobody asked it or another learner hears it. */
+function mayAnotherLearnerRun(members: readonly Member[]): boolean {
+  const heard = answering('learner', members).flatMap(({ said }) => heardBy(said, 'learner'));
+  return ofRole('learner', members).some(
+    ({ id, said, absent }) => typeof said === 'string' && (absent === 'not asked' || heard.includes(id)),
+  );
 }
 
 /** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
@@ -94,23 +126,21 @@ function lookedForInVain(members: readonly Member[], notFound: ReadonlyMap<RoleN
   return undefined;
 }
 
-/** A leader takes values only with the session table of its log, which a learner sends. */
+/** No store can be written without a learner. A leader takes values only if a learner has sent it the log's session table. */
 function withoutLearner(voters: Voters): Judgment {
   let [led, writable] = [0, 0];
   for (const { said } of connected(voters)) {
     led += said.status.led;
     writable += said.status.ledWithTable ?? 0;
   }
-  return [writable > 0, { code: 'no-learner', led, writable }];
+  return [false, { code: 'no-learner', led, writable }];
 }
 
 /** The logs that no learner that answers can serve, because it lacks what acceptors have dropped. */
 export function missingValues(members: readonly Member[]): Extract<Verdict, { code: 'values-missing' }> | undefined {
   const answers = answering('learner', members).map(({ said }) => said);
   const away = ofRole('learner', members).filter(({ said }) => typeof said === 'string');
-  const heard = answers.flatMap((said) => heardBy(said, 'learner'));
-  // It runs, and may have them.
-  if (away.some(({ id, absent }) => absent === 'not asked' || heard.includes(id))) return undefined;
+  if (mayAnotherLearnerRun(members)) return undefined;
   const statuses = answers.map(({ status }) => status);
   const lost = new Set(away.length > 0 ? [] : statuses.flatMap((each) => each.lost));
   // A learner that has only stopped a log may have all of it, unless another one has found that it cannot give it.

@@ -17,6 +17,8 @@ export class AcceptorState {
   readonly learnerDisks = new Map<number, string>();
   /** The learner disks that an operator has dropped: their reports no longer count. */
   readonly forgotten = new Set<string>();
+  /** How many learner disks must hold a slot before its votes are dropped. The role sets a rule that follows its quorum system. */
+  holdersNeeded = (): number => 2;
   /** Sums over all logs. */
   readonly totals = {
     /** Logs with the reserved prefix. */

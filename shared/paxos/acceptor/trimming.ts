@@ -18,6 +18,8 @@ export class Trimming {
   /** By log: the disks that say that it was ended, each with its stream, until there are enough of them. */
   readonly #ending = new Map<string, Map<string, string>>();
   #trimAt = 0;
+  /** The number of holders with which floors were last computed. */
+  #holders = 0;
 
   constructor(state: AcceptorState, out: Output, options: AcceptorOptions) {
     this.#state = state;
@@ -56,7 +58,7 @@ export class Trimming {
     if (!out.fitsTrimming || state.forgotten.has(disk)) return undefined;
     const disks = this.#ending.get(name) ?? new Map<string, string>();
     this.#ending.set(name, disks.set(disk, from));
-    if (disks.size < this.#options.holders) return undefined;
+    if (disks.size < this.#state.holdersNeeded()) return undefined;
     const log = state.logs.get(name);
     out.persist({ kind: 'ended', log: name });
     out.note({ kind: 'trimmed', log: name, floor: (log?.highest ?? -1) + 1 });
@@ -70,7 +72,7 @@ export class Trimming {
   onForget(disk: string, force: boolean): NotForgotten | undefined {
     for (const { name, floor, holders } of force ? [] : this.#state.logs.values()) {
       const others = [...holders].filter(([other, { held }]) => other !== disk && held >= floor);
-      if (floor > 0 && others.length < this.#options.holders) return { kind: 'needed', log: name, floor };
+      if (floor > 0 && others.length < this.#state.holdersNeeded()) return { kind: 'needed', log: name, floor };
     }
     if (!this.#out.fits()) return { kind: 'space' };
     if (!this.#state.forgotten.has(disk)) this.#out.persist({ kind: 'forget', learnerDisk: disk });
@@ -84,6 +86,10 @@ export class Trimming {
     this.#trimAt = now;
     // R10: before the floors that rise on their word.
     this.#writeLearners();
+    const holders = this.#state.holdersNeeded();
+    // After `learner forget`, the reports that are already here may be enough, and an idle log gets no new ones.
+    if (holders < this.#holders) for (const name of this.#state.logs.keys()) this.#dirty.add(name);
+    this.#holders = holders;
     for (const name of this.#dirty) {
       if (!this.#out.fitsTrimming) break;
       this.#dirty.delete(name);
@@ -99,7 +105,7 @@ export class Trimming {
 
   #raiseFloor(log: LogRecord): void {
     const agreed = [...log.holders.values()].map((h) => Math.min(h.held, h.agreed)).sort((a, b) => b - a);
-    const floor = Math.min(agreed[this.#options.holders - 1] ?? 0, log.highest + 1);
+    const floor = Math.min(agreed[this.#holders - 1] ?? 0, log.highest + 1);
     if (floor <= log.floor) return;
     // R10: the floor is durable before the votes are dropped, because `trim` waits for all records before it.
     this.#out.persist({ kind: 'floor', log: log.name, floor });

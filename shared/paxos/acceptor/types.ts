@@ -34,8 +34,6 @@ export interface AcceptorOptions {
   readonly graceMs: number;
   /** An override of the grace period is honoured once per log and this time. Milliseconds. */
   readonly overrideMs: number;
-  /** Slots are dropped once this many learner disks hold them (`trim.holders`). */
-  readonly holders: number;
   /** Minimum time between two moves of floors and trims of the journal. Milliseconds. */
   readonly trimMs: number;
   /** Limit for the bytes of votes in one reply; a single batch always fits. */
@@ -46,7 +44,6 @@ export interface AcceptorOptions {
 export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
   graceMs: 250,
   overrideMs: 10_000,
-  holders: 2,
   trimMs: 1_000,
   pageBytes: 1024 * 1024,
   space: { room: Infinity, whyNoLog: () => undefined, mayGrow: () => true, reservedFrom: () => 0 },

@@ -277,7 +277,7 @@ export function helpText(schema: z.ZodObject, options: Pick<LoadOptions, 'name' 
     const flag = meta?.form === 'true|false' ? flagOf(key) : `${flagOf(key)} ${meta?.form ?? 'TEXT'}`;
     return `  ${flag}\n        ${meta?.describe ?? ''}${preset}; ${envOf(key)}`;
   });
-  rows.push(`  --config FILE\n        A YAML file with settings by name (trim.holders: 2, or nested); SYNOD_CONFIG`);
+  rows.push(`  --config FILE\n        A YAML file with settings by name (trim.holders: 3, or nested); SYNOD_CONFIG`);
   rows.push('  --help\n        This text');
   return `${options.name}: ${options.summary}\n\nFlags win over environment variables, these over the file, that over defaults.\n\n${rows.join('\n')}\n`;
 }

@@ -88,7 +88,7 @@ describe('unary calls', () => {
     const { logs, more } = await connection.unary(Service.logs, all, { timeoutMs: 60_000 });
     expect(more).toBe(false);
     expect(logs).toMatchObject([
-      { log: 'a', state: 3, leader: 1, highest: 0, keptBecause: 'slot 0: held by 0 of 2 learner disks (trim.holders)' },
+      { log: 'a', state: 3, leader: 1, highest: 0, keptBecause: 'slot 0: held by 0 of 2 learner disks' },
     ]);
     // Synod's own logs are named as what the journal is kept for only where there is no other.
     await callPrepare(connection, prepare(1, { log: 'synod.probe.1' }));
@@ -102,8 +102,8 @@ describe('unary calls', () => {
       const holders = held.map((each) => ({ held: each, agreed: 0 }));
       return keptBecause({ floor: 0, highest: 236, holders } as unknown as Parameters<typeof keptBecause>[0], 2);
     };
-    expect(keptWith(235, 233)).toBe('slots 233 to 236: held by 0 of 2 learner disks (trim.holders)');
-    expect(keptWith(237)).toBe('slots 0 to 236: held by 1 of 2 learner disks (trim.holders)');
+    expect(keptWith(235, 233)).toBe('slots 233 to 236: held by 0 of 2 learner disks');
+    expect(keptWith(237)).toBe('slots 0 to 236: held by 1 of 2 learner disks');
   });
 
   test('Forget says whether the learner disk was known, and journals nothing for one that is not (R14)', async () => {

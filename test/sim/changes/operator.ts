@@ -51,6 +51,8 @@ export class Operator {
           this.#lose(acceptor, part.ms, true);
         if (part.withLearners === true) this.#loseLearners();
         return;
+      case 'lose-machines':
+        return this.#loseMachines(part.machines, part.ms);
       case 'retire':
         return this.#retire(part.isEmptied);
       case 'ambush':
@@ -211,6 +213,29 @@ export class Operator {
     schedule.after(ms, () => {
       if (!acceptor.isUp && !acceptor.isOut) acceptor.start();
     });
+  }
+
+  #loseMachines(machines: readonly number[], ms: number): void {
+    const lost = machines.slice(0, this.#promisedLosses());
+    this.#world.count(`machines lost: ${lost.length}`);
+    for (const id of lost) {
+      this.#lose(this.#acceptor(id), ms);
+      this.#fault({ kind: 'crash', node: `learner-${id}`, how: 'power', ms });
+      this.#world.learners[id - 1]?.wipe();
+    }
+  }
+
+  /**
+   * The cluster always survives as many losses as its weakest configuration so far. After a change to a stronger one it survives
+   * more once its acceptors report enough copies of the trimmed values, which is what `synodctl status` prints.
+   */
+  #promisedLosses(): number {
+    const { chain, learners } = this.#world;
+    const { number, members, sets } = chain.newest;
+    const always = Math.min(...Array.from({ length: number }, (_, at) => chain.link(at + 1).sets.losses));
+    const reports = members.flatMap(({ acceptor }) => this.#acceptor(acceptor).copiesIn(number) ?? []);
+    const reported = reports.length === 0 ? 0 : Math.min(...reports) - 1;
+    return Math.min(sets.losses, learners.length - 1, Math.max(always, reported));
   }
 
   /** Proposers start again too, so that nobody remembers the cluster. */

@@ -33,6 +33,11 @@ export type ChangeDoing =
   | { readonly kind: 'lose-disk'; readonly acceptor: number; readonly ms: number }
   /** All first acceptors come back with empty disks, whoever needs the old ones. `withLearners`: so do all learners. */
   | { readonly kind: 'lose-all'; readonly ms: number; readonly withLearners?: true }
+  /**
+   * Machine N has acceptor N and learner N. As many of these machines as the cluster promises to survive lose all their disks, the
+   * first ones first.
+   */
+  | { readonly kind: 'lose-machines'; readonly machines: readonly number[]; readonly ms: number }
   /** Acceptors that are not needed any more are switched off, or come back with empty disks. */
   | { readonly kind: 'retire'; readonly isEmptied: boolean }
   /** Strikes the next acceptor that comes to this moment. */
@@ -56,6 +61,34 @@ const ACCEPTORS_MAX = 7;
 /** One seed in six. The first twenty and the pinned ones are not among them. */
 export function hasChanges(seed: number): boolean {
   return seed > 20 && seed % 6 === 4;
+}
+
+/** Half of the seeds with changes lose whole machines. They have enough learners to survive that. */
+export function losesMachines(seed: number): boolean {
+  return hasChanges(seed) && [10, 16].includes(seed % 24);
+}
+
+/**
+ * Adds the loss of machines to a plan with changes, either at any time or just after a change. The learners on the other machines
+ * are down for a while before it, so that acceptors would trim without them if they were allowed to.
+ */
+export function withLostMachines(prng: Prng, setup: Setup, parts: readonly Part[]): Part[] {
+  const changes = parts.filter(({ kind }) => kind === 'change');
+  const at = Math.min(
+    setup.faultsMs - 1,
+    prng.chance(0.5) ? prng.pick(changes).at + prng.next() * 600 : setup.faultsMs * (0.5 + 0.5 * prng.next()),
+  );
+  const first = prng.below(setup.learners);
+  const machines = Array.from({ length: setup.learners }, (_, i) => 1 + ((first + i) % setup.learners));
+  const ms = Math.min(at, 1_000 + prng.next() * 2_500);
+  return [
+    // The promise is about N losses in all, so no learner loses data in another way.
+    ...parts.filter(({ kind }) => kind !== 'wipe-learner' && kind !== 'rot'),
+    ...machines
+      .slice(2)
+      .map((id): Part => ({ at: at - ms, kind: 'crash', node: `learner-${id}`, how: 'power', ms: ms + 1 })),
+    { at, kind: 'lose-machines', machines, ms: prng.next() * 300 },
+  ];
 }
 
 /** Makes a plan with changes of one without. `drawFault`: one of the faults that all seeds have, among so many acceptors. */

@@ -7,6 +7,11 @@ import type { PlantedFault } from '../planted.ts';
 
 export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   {
+    name: 'acceptors trim what two learners hold, however many losses they survive',
+    find: 'return Math.max(2, losses + 1);',
+    replace: 'return 2;',
+  },
+  {
     name: 'change 1: a member that is not complete hands over what it has closed',
     find: 'each <= stored && this.#journals.isComplete(each)',
     replace: 'each <= stored && (each < number || this.#journals.isComplete(each))',

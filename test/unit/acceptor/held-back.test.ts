@@ -251,11 +251,11 @@ describe('a log that no learner holds', () => {
   test('is named in the status, and goes on once learners hold it', () => {
     const a = refusing();
     vote(a, 'longer', 1_000, 'x');
-    expect(keptFor(a, 2).keptBecause).toMatch(new RegExp(`^log "${LOG}".* has used its part`));
-    expect(keptFor(a, 2).refusedLogs).toEqual([LOG]);
+    expect(keptFor(a).keptBecause).toMatch(new RegExp(`^log "${LOG}".* has used its part`));
+    expect(keptFor(a).refusedLogs).toEqual([LOG]);
     hold(a, LOG, 46);
-    expect(keptFor(a, 2).refusedLogs).toEqual([]);
-    expect(keptFor(a, 2).keptBecause).not.toMatch('has used its part');
+    expect(keptFor(a).refusedLogs).toEqual([]);
+    expect(keptFor(a).keptBecause).not.toMatch('has used its part');
     expect(vote(a, LOG, 46)).toBe('accepted');
   });
 

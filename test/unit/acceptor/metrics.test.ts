@@ -34,7 +34,7 @@ test('a page of logs costs no more where there are very many of them', () => {
   const names = new SortedNames();
   const page = (log: string, after: string): string => {
     const request = { header: undefined, log, after, limit: 2, all: true };
-    const { logs, more } = logsResponse({ machine, space }, request, 2, [], names);
+    const { logs, more } = logsResponse({ machine, space }, request, [], names);
     return `${logs.map((each) => each.log).join(' ')}${more ? ' …' : ''}`;
   };
   expect([page('', ''), page('', 'b'), page('', 'd'), page('c', ''), page('x', '')]).toEqual([

@@ -4,6 +4,7 @@
  */
 import { expect, test } from '@jest/globals';
 import { Core, TICK_MS } from '../../../services/acceptor/core.ts';
+import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
 import { JournalSpace, type SpaceLimits } from '../../../services/acceptor/space.ts';
 import { diskError, MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { EMPTY_ROSTER_STATE } from '../../../shared/membership/introduction.ts';
@@ -27,11 +28,13 @@ async function started(limits: Partial<SpaceLimits> = {}, queueBytes = Infinity)
   const say = (fields: object, text = ''): void => {
     if (text.includes('out of')) said.push(`${text} ${JSON.stringify(fields)}`);
   };
-  const machine = new Acceptor(journal.newest + 1, { space, holders: 1 });
+  const machine = new Acceptor(journal.newest + 1, { space });
   const core = new Core(
     {
       id: 1,
       acceptors: [1],
+      losses: 0,
+      learners: new ListedLearners(undefined, 1),
       disk: 'd1',
       limits: { ...acceptorLimits(), queueBytes },
       journal,

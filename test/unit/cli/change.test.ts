@@ -13,8 +13,10 @@ import {
   doneLines,
   historyLines,
   lossesOf,
+  machineLossesOf,
   planLines,
   progressLines,
+  risksOf,
 } from '../../../shared/ops/configuration/words.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import { askPlace } from '../../../shared/ops/gather.ts';
@@ -119,6 +121,20 @@ test.each([
 ])('acceptors %s with %s, of which %j are silent, survive %i more losses', (disks, quorum, silent, losses) => {
   expect(lossesOf(after(first, disks, quorum), silent)).toBe(losses);
 });
+
+test.each([
+  [{ learners: 2, copies: 2 }, 1, ['fewLearners']],
+  [{ learners: 3, copies: 3 }, 2, ['fewLearners']],
+  [{ learners: 4, copies: 2 }, 1, ['fewCopies']],
+  [{ learners: 4, copies: 4 }, 2, []],
+])(
+  'growing to five acceptors with %j survives %i losses of machines, with the warnings %j',
+  (holding, losses, risks) => {
+    const successor = after(first, '1 2 3 4 5');
+    const plan = { present: first, successor, silentNow: [], silentThen: [], fullThen: [], noLearner: false, holding };
+    expect([machineLossesOf(plan, successor), risksOf(plan).map(({ kind }) => kind)]).toEqual([losses, risks]);
+  },
+);
 
 test('a command line names several changes, and --address belongs to its own acceptor', () => {
   expect(wishOf('add', ['4'], { address: 'a:1', replace: '1=b:1,2', remove: '3' })).toEqual({

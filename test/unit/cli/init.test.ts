@@ -65,6 +65,15 @@ function put(name: string, { certificate, key }: Pair, ca?: string): void {
   for (const [file, text] of Object.entries(files)) writeFileSync(join(dir, name, file), text);
 }
 
+test('puts a learner beside each acceptor unless it is given some, and says when those are too few', async () => {
+  const others = ['--acceptors', '1-5=node-*.invalid:7101', '--proposers', '1-2=node-*.invalid:7201'];
+  expect((await init(...others)).said).not.toContain('Warning');
+  expect(parseEnv(read('cluster.env')).SYNOD_LEARNERS).toBe(
+    [1, 2, 3, 4, 5].map((id) => `${id}=node-${id}.invalid:7301`).join(),
+  );
+  expect((await init(...others, '--learners', '1-2=node-*.invalid:7301')).said).toMatch(/Warning: .* need 4 learners/);
+});
+
 test('draws an id, and gives each member a folder with its settings and its key alone', async () => {
   expect(await init(...LISTS, '--name', 'shop', '--hosts', '10.0.0.9')).toMatchObject({ code: 0 });
   expect(record()).toEqual({ cluster: expect.stringMatching(/^shop-[0-9a-f]{16}$/) });

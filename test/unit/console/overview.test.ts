@@ -80,6 +80,7 @@ function cluster(world: World): Member[] {
       lacking: [],
       stores: [],
       stalled: [],
+      stoppedLogs: [],
       stopped: [],
       ...world.says?.[name],
     };
@@ -228,7 +229,7 @@ test('a proposer that reaches fewer acceptors than another is named', () => {
 test.each([
   [2, 'good', ['ok']],
   [3, 'warn', ['ok', 'few-holders']],
-])('with two learners and trim.holders %i, the verdict is %s', (holders, health, codes) => {
+])('with two learners where %i must hold a value, the verdict is %s', (holders, health, codes) => {
   // Acceptor 3 is content, but it is no quorum.
   const journal = { hasRoom: true, refusedLogs: [], holders };
   const says = { a1: { journal }, a2: { journal } };
@@ -260,7 +261,7 @@ test.each([
   [{ isFull: false, failure: 'its port is in use' }, ['store-unserved learner-1']],
   [{ isFull: false, failure: '' }, []],
 ])('a store with %j has these troubles: %j', (store, expected) => {
-  const world = { says: { l1: { stores: [{ number: 1, url: '', ...store }] } } };
+  const world = { says: { l1: { stores: [{ number: 1, name: 'default', url: '', ...store }] } } };
   expect(keys(after(world, world, world))).toEqual(expected);
 });
 
@@ -365,7 +366,7 @@ test('acceptors at which a log has used its part are named, and the log is red i
   expect(after(one, one).logs.shown).toMatchObject([{ health: 'good' }]);
   const two = { ...LED, says: { a1: keptBy(true), a2: keptBy(true) } };
   expect(after(two, two).logs.shown).toMatchObject([{ health: 'bad', note: { en: 'no room' } }]);
-  expect(after(two, two).verdict.title.en).toBe('The cluster can decide, but some logs take no new values');
+  expect(after(two, two).verdict.title.en).toBe('Some writes fail: some logs take no new values');
 });
 
 test.each([

@@ -46,8 +46,8 @@ test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an 
   await expect(openDiskIdentity(disk, OWNER, () => '0'.repeat(32))).resolves.toMatchObject({ begun: false });
 });
 
-test('a new folder gets three learners, and one that exists as many as at its first start', async () => {
-  expect([learnersIn(folder), learnersIn(join(folder, 'new'))]).toEqual([3, 3]);
+test('a folder gets as many learners as at its first start', async () => {
+  expect([learnersIn(folder), learnersIn(join(folder, 'new'))]).toEqual([undefined, undefined]);
   await (await claimFolder(folder, { ...SHAPE, learners: 4 }, 7000)).release();
   await startAndStop();
   expect(learnersIn(folder)).toBe(4);

@@ -56,6 +56,10 @@ interface World {
   readonly stopped?: Readonly<Record<string, readonly string[]>>;
   /** Logs that have used their parts of the journals, by the names of the acceptors. */
   readonly refused?: Readonly<Record<string, readonly string[]>>;
+  /** The names of the stores that have the alarm NOSPACE. */
+  readonly full?: readonly string[];
+  /** How many learners hold the trimmed values, by the names of the acceptors that report it. Default 2. */
+  readonly copies?: Readonly<Record<string, number>>;
 }
 
 /** A cluster with two proposers and two learners, as `gather` asked it. */
@@ -76,6 +80,8 @@ function cluster({
   lacking = {},
   stopped = {},
   refused = {},
+  full = [],
+  copies = {},
 }: World): Member[] {
   const all = (
     [
@@ -113,7 +119,12 @@ function cluster({
         failedChecks: why?.split(':', 1) ?? [],
         notReady: why === undefined ? [] : [why],
       };
-      const journal = { hasRoom: !isWaiting, refusedLogs: refused[each.name] ?? [] };
+      const journal = {
+        hasRoom: !isWaiting,
+        refusedLogs: refused[each.name] ?? [],
+        learners: 2,
+        copies: copies[each.name] ?? 2,
+      };
       return {
         place,
         id: each.id,
@@ -128,10 +139,11 @@ function cluster({
             lacksProposer: cutOff.includes(each.name),
             journal,
             stalled: [],
-            stores: [],
+            stores: full.map((name) => ({ name, isFull: true, url: '', failure: '' })),
+            stoppedLogs: stopped[each.name] ?? [],
             lost: lost[each.name] ?? [],
             lacking: lacking[each.name] ?? [],
-            stopped: (stopped[each.name] ?? []).map((log) => ({ log })),
+            stopped: (stopped[each.name] ?? []).map((log) => ({ log, reason: 'damaged' })),
           },
           logs: [],
         } as unknown as Said,
@@ -184,7 +196,7 @@ describe('the first line of status', () => {
     [
       'some leaders are from before the learners stopped',
       { down: ['l1', 'l2'], led: 3, ledWithTable: 1 },
-      true,
+      false,
       ['no-learner', 'unreachable l1', 'unreachable l2'],
     ],
     ['learners are partitioned', { apart: true }, true, ['ok', 'learners-partitioned']],
@@ -218,20 +230,20 @@ describe('the first line of status', () => {
     [
       'too many acceptors refuse a log',
       { refused: { a1: ['x', 'y'], a2: ['y'] } },
-      true,
+      false,
       ['logs-refused', 'log-refused a1', 'log-refused a2'],
     ],
     [
       'one that a quorum needs refuses a log',
       { refused: { a1: ['x'] }, down: ['a2'] },
-      true,
+      false,
       ['logs-refused', 'unreachable a2', 'log-refused a1'],
     ],
     ['the others take a log that one refuses', { refused: { a1: ['x'] } }, true, ['ok', 'log-refused a1']],
     [
       'no learner has what was dropped',
       { lost: { l1: ['x'], l2: ['x'] } },
-      true,
+      false,
       ['values-missing', 'log-unavailable', 'log-incomplete l1', 'log-incomplete l2'],
     ],
     [
@@ -249,25 +261,25 @@ describe('the first line of status', () => {
     [
       'the learner that may have it is down',
       { lacking: { l1: ['x'] }, down: ['l2'] },
-      true,
+      false,
       ['values-missing', 'unreachable l2', 'log-incomplete l1'],
     ],
     [
       'a learner names it only as lost, and the other is down',
       { lost: { l1: ['x'] }, down: ['l2'] },
-      true,
+      false,
       ['values-missing', 'unreachable l2', 'log-incomplete l1'],
     ],
     [
       'all lack it, and wait for a learner that is not listed',
       { lacking: { l1: ['x'], l2: ['x'] } },
-      true,
+      false,
       ['values-missing', 'log-unavailable', 'log-incomplete l1', 'log-incomplete l2'],
     ],
     [
       'one learner has lost a log that the other has stopped',
       { lost: { l1: ['x'] }, stopped: { l2: ['x'] } },
-      true,
+      false,
       ['values-missing', 'log-unavailable', 'log-stopped l2', 'log-incomplete l1'],
     ],
     [
@@ -279,15 +291,25 @@ describe('the first line of status', () => {
     [
       'a log is stopped at all learners',
       { stopped: { l1: ['x', 'y'], l2: ['y'] } },
-      true,
-      ['ok', 'log-unavailable', 'log-stopped l1', 'log-stopped l2'],
+      false,
+      ['logs-stopped', 'log-unavailable', 'log-stopped l1', 'log-stopped l2'],
     ],
     [
       'one learner lacks a log that the other has, and has stopped',
       { stopped: { l1: ['x'] }, lacking: { l2: ['x'] } },
-      true,
-      ['ok', 'log-unavailable', 'log-stopped l1', 'log-incomplete l2'],
+      false,
+      ['logs-stopped', 'log-unavailable', 'log-stopped l1', 'log-incomplete l2'],
     ],
+    ['a log is stopped at a proposer, and no other leads it', { stopped: { p1: ['x'] } }, false, ['logs-stopped']],
+    [
+      'a log is stopped at the only learner that runs',
+      { stopped: { l1: ['x'] }, down: ['l2'] },
+      false,
+      ['logs-stopped', 'unreachable l2', 'log-stopped l1'],
+    ],
+    ['a store is full', { full: ['shop'] }, false, ['stores-full']],
+    ['five acceptors have only two learners', { acceptors: 5 }, true, ['ok', 'few-copies']],
+    ['one learner lacks trimmed values', { copies: { a1: 1 } }, true, ['ok', 'few-copies']],
     ['a log is stopped at one learner', { stopped: { l1: ['x'] } }, true, ['ok', 'log-stopped l1']],
     [
       'the list of stores is stopped at one learner',
@@ -330,6 +352,23 @@ describe('the first line of status', () => {
   ])('%s', (_, world, canDecide, codes) => {
     const members = cluster(world);
     expect([diagnose({ members }).canDecide, codesOf(members)]).toEqual([canDecide, codes]);
+  });
+
+  test('names the store or log that cannot be written', () => {
+    const summary = (world: World): string => summaryOf(diagnose({ members: cluster(world) })).summary;
+    expect(summary({ full: ['shop'] })).toMatch(/^STORE FULL: .*store shop/);
+    expect(summary({ stopped: { l1: ['orders'], l2: ['orders'] } })).toMatch(/^LOGS STOPPED: log orders/);
+  });
+
+  test.each<[World, number | null]>([
+    [{}, 1],
+    [{ down: ['a1'] }, 0],
+    [{ down: ['l1'] }, 0],
+    [{ down: ['a1', 'a2'] }, null],
+    [{ acceptors: 5 }, 1],
+    [{ copies: { a2: 1 } }, 0],
+  ])('with %j, the cluster survives %s more losses', (world, losses) => {
+    expect(diagnose({ members: cluster(world) }).survives).toBe(losses);
   });
 
   test.each<[string, World, boolean, string]>([

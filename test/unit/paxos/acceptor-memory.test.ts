@@ -706,12 +706,12 @@ describe('a log that is stopped at a learner', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'a b'));
     a.ask({ ...accept(classic(1), 0, 'a b c'), log: 'synod.probe' });
-    expect(keptFor(a, 2).keptBecause).toMatch(`log "${LOG}"`);
+    expect(keptFor(a).keptBecause).toMatch(`log "${LOG}"`);
     a.setRoom(false, Infinity);
-    expect(keptFor(a, 2).keptBecause).toMatch('log "synod.probe"');
+    expect(keptFor(a).keptBecause).toMatch('log "synod.probe"');
     a.setRoom(true, Infinity);
     stop(a, 'synod.machine.bank');
-    expect(keptFor(a, 2).keptBecause).toMatch(/^stopped log "synod.machine.bank": slot 0 .*alerts\.md#synodlogstopped/);
+    expect(keptFor(a).keptBecause).toMatch(/^stopped log "synod.machine.bank": slot 0 .*alerts\.md#synodlogstopped/);
   });
 
   test('has its votes written again once that frees enough of the journal', () => {

@@ -60,7 +60,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 {{ include "synod.metadata" (list $ $role $role) }}
 spec:
-  replicas: {{ $own.replicas }}
+  replicas: {{ $own.replicas | default (add (div (sub $.Values.acceptors.replicas 1) 2) 2) }}
   serviceName: {{ $name }}-{{ $role }}s
   # Ids begin at 1, and so do ordinals.
   ordinals: { start: 1 }

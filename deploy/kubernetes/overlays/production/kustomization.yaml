@@ -1,4 +1,4 @@
-# Five acceptors over three zones (two may be lost), three proposers, three learners, network policies. For a cluster with at least five nodes in
+# Five acceptors over three zones (two may be lost), three proposers, four learners, network policies. For a cluster with at least five nodes in
 # three zones whose network enforces policies.
 #
 # Copy this folder, and set in the copy: images (where yours is, by digest), storageClassName, sizes; namespace, namePrefix,
@@ -46,6 +46,8 @@ replicas:
     count: 5
   - name: synod-proposer
     count: 3
+  - name: synod-learner
+    count: 4
 replacements:
   - path: addresses.yaml
   - path: certificates.yaml

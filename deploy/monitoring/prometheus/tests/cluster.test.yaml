@@ -346,6 +346,6 @@ tests:
               condition: learners
               cluster: hurt
             exp_annotations:
-              description: 'For five minutes, every acceptor of cluster hurt has had fewer learners than trim.holders (missing: 1). Journals are not trimmed, and a log that has used its quota of them takes no new values.'
+              description: 'For five minutes, every acceptor of cluster hurt has had too few learners with all trimmed values (missing: 1). Journals are not trimmed, and the cluster survives fewer losses than its acceptors would.'
               runbook: 'docs/run/alerts.md#synodmemberdown'
               summary: 'Too few learners follow the acceptors of cluster hurt'

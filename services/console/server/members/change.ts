@@ -1,14 +1,15 @@
 /** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { idsOf } from '../../../../shared/membership/configuration.ts';
+import { recommendedLearners } from '../../../../shared/paxos/quorum/losses.ts';
+import { idsOf, quorumOf } from '../../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../../shared/membership/configuration.ts';
 import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
 import type { Difference } from '../../../../shared/membership/differences.ts';
 import type { Acceptors, Plan, Wish } from '../../../../shared/ops/configuration/acceptors.ts';
 import { examined } from '../../../../shared/ops/configuration/examined.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/ops/configuration/operator.ts';
-import { cutOffThen, lossesOf, outNow, outThen, risksOf } from '../../../../shared/ops/configuration/words.ts';
+import { cutOffThen, machineLossesOf, outNow, outThen, risksOf } from '../../../../shared/ops/configuration/words.ts';
 import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
@@ -70,8 +71,8 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
     risks: risks.map((each) =>
       verdict(GRAVE.includes(each.kind) ? 'bad' : 'warn', sentence(each.text), riskInChinese(each, plan)),
     ),
-    before: sideOf(present, outNow(plan)),
-    after: sideOf(successor, outThen(plan)),
+    before: sideOf(plan, present, outNow(plan)),
+    after: sideOf(plan, successor, outThen(plan)),
     command: commandOf(wish) + (risks.some(({ kind }) => FORCED.includes(kind)) ? ' --force' : ''),
     previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
@@ -113,9 +114,10 @@ function commandOf({ verb, id = 0, address, quorum }: ChangeWish): string {
   return `synodctl acceptor ${verb} ${id}${flag('address', address)}${flag('quorum', quorum)}`;
 }
 
-function sideOf(configuration: Configuration, out: readonly number[]): Side {
+function sideOf(plan: Plan, configuration: Configuration, out: readonly number[]): Side {
   const { number, quorum } = configuration;
-  const [survives, survivesNow] = [lossVerdict(lossesOf(configuration)), lossVerdict(lossesOf(configuration, out))];
+  const survives = lossVerdict(machineLossesOf(plan, configuration));
+  const survivesNow = lossVerdict(machineLossesOf(plan, configuration, out));
   return { number, acceptors: idsOf(configuration), quorum, survives, survivesNow };
 }
 
@@ -151,6 +153,8 @@ function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>, plan: Plan): string
     noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/run/backup.md#after-losing-a-majority。',
     noQuorumThen: '变更之后能参与的接受者太少，所以变更会被拒绝。',
     unlearned: '变更之后，应答的提议者和学习者共同听到的接受者不构成法定人数，所以什么都无法学到。',
+    fewLearners: `这些接受者需要 ${recommendedLearners(quorumOf(plan.successor))} 个学习者，才能在容忍更多失效的同时，在一个学习者停机时继续裁剪。请增加学习者。`,
+    fewCopies: '只有部分学习者正在运行并持有全部已裁剪的值。其余学习者追上之后，集群才能容忍更多失效。',
     noReserve: '变更之后，再失去一个接受者就可能使集群停止。',
     weaker: '变更之后，集群能容忍的失效更少。',
     noGain: '集群的接受者增多，但能容忍的失效并不增多。',

@@ -82,7 +82,7 @@ export function standingOf({ diagnosis, overview }: Look): Standing | undefined 
   const { ids, quorum: system, voting, full } = diagnosis.voters;
   if (system === undefined || overview.quorum.health === 'unknown' || diagnosis.verdict.reason.code === 'too-few-asked')
     return undefined;
-  return { system, ids, out: without(ids, [...voting, ...full]), full };
+  return { system, ids, out: without(ids, [...voting, ...full]), full, copies: diagnosis.holding?.copies };
 }
 
 const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };

@@ -13,6 +13,8 @@ export interface Standing {
   readonly out: readonly number[];
   /** These promise, and take no new votes. */
   readonly full: readonly number[];
+  /** How many learners hold every trimmed value. Undefined if that is not known. */
+  readonly copies?: number | undefined;
 }
 
 /** Sets that one list shows. */
@@ -51,7 +53,10 @@ export function lossesNow(standing: Standing): Losses[] {
     const shown = sample(all, ({ health }) => health);
     rows.push({
       count,
-      verdict: waysVerdict(all.map(({ health }) => health)),
+      verdict: waysVerdict(
+        all.map(({ health }) => health),
+        count >= (standing.copies ?? Infinity),
+      ),
       ways: shown,
       more: all.length - shown.length,
     });
@@ -94,6 +99,12 @@ function verdictOf(standing: Standing): Told {
       `接受者可以作出决定，并能容忍再失去任意 ${safe} 个。`,
     );
   const needed = rows[0]?.ways.filter((way) => way.health !== 'good').flatMap(({ ids }) => ids) ?? [];
+  if (needed.length === 0)
+    return verdict(
+      'warn',
+      'The acceptors can decide, but trimmed values are not on a second learner.',
+      '接受者可以作出决定，但没有第二个学习者持有已裁剪的值。',
+    );
   return verdict(
     'warn',
     `The acceptors can decide, but cannot spare acceptor ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(needed.map(String))}.`,
@@ -101,11 +112,18 @@ function verdictOf(standing: Standing): Told {
   );
 }
 
-function waysVerdict(healths: readonly Health[]): Told {
+/** `mayLoseData`: this many machines may be all those whose learners hold the trimmed values. */
+function waysVerdict(healths: readonly Health[], mayLoseData: boolean): Told {
   const [good, warn] = [
     healths.filter((each) => each === 'good').length,
     healths.filter((each) => each === 'warn').length,
   ];
+  if (good === healths.length && mayLoseData)
+    return verdict(
+      'warn',
+      'survived only if a learner with all data is left',
+      '只有还剩一个持有全部数据的学习者时才能容忍',
+    );
   if (good === healths.length) return verdict('good', 'always survived', '总能容忍');
   if (good + warn === 0) return verdict('bad', 'always stops the cluster', '总会使集群停止');
   if (good === 0) return verdict('warn', 'at best, current leaders go on', '至多现任领导者能继续');

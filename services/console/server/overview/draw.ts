@@ -1,5 +1,6 @@
 /** The parts of a diagnosis as the page takes them, for a running cluster and for a recording alike. */
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import { isPartialOutage } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { Finding, Reason } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { Hearing as Heard } from '../../../../shared/ops/diagnosis/links.ts';
 import type { LogState } from '../../../../shared/ops/diagnosis/logs.ts';
@@ -120,7 +121,9 @@ export function bannerOf(
       ? text('It is not known whether the cluster can decide', '不知道集群能否作出决定')
       : canDecide
         ? text('The cluster can decide', '集群可以作出决定')
-        : text('The cluster cannot decide', '集群无法作出决定');
+        : isPartialOutage(verdict.reason)
+          ? text('Some writes fail', '部分写入会失败')
+          : text('The cluster cannot decide', '集群无法作出决定');
   const link = canDecide === true ? text(', but ', '，但') : text(': ', '：');
   const isWell = rest === undefined && caveats.length === 0;
   return {

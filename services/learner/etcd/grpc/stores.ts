@@ -81,6 +81,7 @@ export class Stores {
     if (this.#config['etcd.listen'] === undefined) return [];
     return [...this.#servers].map(([log, { entry, node, url = '' }]) => ({
       number: entry.number,
+      name: entry.name,
       url,
       failure: this.#failed.get(log) ?? '',
       isFull: (node.known?.full ?? 0) > 0,

@@ -452,7 +452,7 @@ test('a closed part waits for no learner after a restart, or nobody could inheri
 describe('16: a forgotten learner disk', () => {
   /** Two disks hold the log in C1. One is lost, and the other one tells the new member what it holds. */
   async function floorOfNewMember(reporting: string[]): Promise<number | undefined> {
-    const cluster = await Cluster.formed({ machine: { holders: 2, trimMs: 100 } });
+    const cluster = await Cluster.formed({ machine: { trimMs: 100 } });
     const tell = (id: number, disk: string): void => {
       const message = { kind: 'held', log: LOG, held: 1, agreed: 1 } as const;
       cluster.own(id).core!.post({ kind: 'learner', from: disk, disk, message });

@@ -588,8 +588,15 @@ export interface JournalStatus {
     | undefined;
   /** Logs that have used their parts of the journal, and get no new slots: the first 100 by name. */
   refusedLogs: string[];
-  /** The setting `trim.holders`. */
+  /** How many learners must hold a slot before this acceptor trims it. */
   holders: number;
+  /** The number of learners on record, connected or not. */
+  learners: number;
+  /**
+   * How many connected learners hold all trimmed slots of a log, for the log where they are fewest. Absent while the acceptor
+   * is still inheriting logs from the configuration before.
+   */
+  copies?: number | undefined;
 }
 
 function createBasePrepare(): Prepare {
@@ -3910,6 +3917,8 @@ function createBaseJournalStatus(): JournalStatus {
     syncUs: undefined,
     refusedLogs: [],
     holders: 0,
+    learners: 0,
+    copies: undefined,
   };
 }
 
@@ -3941,6 +3950,12 @@ export const JournalStatus: MessageFns<JournalStatus> = {
     }
     if (message.holders !== 0) {
       writer.uint32(72).uint32(message.holders);
+    }
+    if (message.learners !== 0) {
+      writer.uint32(80).uint32(message.learners);
+    }
+    if (message.copies !== undefined) {
+      writer.uint32(88).uint32(message.copies);
     }
     return writer;
   },
@@ -4028,6 +4043,22 @@ export const JournalStatus: MessageFns<JournalStatus> = {
             }
 
             message.holders = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.learners = reader.uint32();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.copies = reader.uint32();
             continue;
           }
         }

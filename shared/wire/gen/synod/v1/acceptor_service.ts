@@ -105,7 +105,7 @@ export interface ForgetRequest {
     | undefined;
   /** 16 bytes. */
   learnerDisk: Uint8Array;
-  /** Forget the disk even if fewer than `trim.holders` disks then hold values below a floor. */
+  /** Forget the disk even if too few disks then hold values below a floor. */
   force: boolean;
 }
 

@@ -215,7 +215,7 @@ export interface Link {
     | undefined;
   /** Bytes waiting to be written to it. */
   queuedBytes: number;
-  /** Of a learner at an acceptor: why its disk does not count for `trim.holders`. Absent: it counts. */
+  /** Of a learner at an acceptor: why its disk does not count as a holder of trimmed values. Absent: it counts. */
   doubt?:
     | string
     | undefined;

@@ -208,6 +208,7 @@ export interface StoreAddress {
   failure: string;
   /** Whether it has the alarm NOSPACE, so that it refuses all that would make it grow. */
   isFull: boolean;
+  name: string;
 }
 
 export interface RememberedAcceptor {
@@ -226,7 +227,7 @@ export interface ForgetLearnerRequest {
   /** 16 bytes. Alternatively, give the learner's number. */
   learnerDisk: Uint8Array;
   learner: number;
-  /** Forget the disk even if fewer than `trim.holders` disks then hold values below a floor, or it may have a log's only sound copy. */
+  /** Forget the disk even if too few disks then hold values below a floor, or it may have a log's only sound copy. */
   force: boolean;
 }
 
@@ -1613,7 +1614,7 @@ export const ReportBackupResponse: MessageFns<ReportBackupResponse> = {
 };
 
 function createBaseStoreAddress(): StoreAddress {
-  return { number: 0, url: "", failure: "", isFull: false };
+  return { number: 0, url: "", failure: "", isFull: false, name: "" };
 }
 
 export const StoreAddress: MessageFns<StoreAddress> = {
@@ -1629,6 +1630,9 @@ export const StoreAddress: MessageFns<StoreAddress> = {
     }
     if (message.isFull !== false) {
       writer.uint32(32).bool(message.isFull);
+    }
+    if (message.name !== "") {
+      writer.uint32(42).string(message.name);
     }
     return writer;
   },
@@ -1676,6 +1680,14 @@ export const StoreAddress: MessageFns<StoreAddress> = {
             }
 
             message.isFull = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.name = reader.string();
             continue;
           }
         }

@@ -177,7 +177,11 @@ export interface ProposerServiceStatusResponse {
     | Activity
     | undefined;
   /** The number of logs that it leads and whose session tables it has: these go on without a learner. Absent: not reported. */
-  ledWithTable?: number | undefined;
+  ledWithTable?:
+    | number
+    | undefined;
+  /** The first 100 logs that it stopped at the last attempt, because a rule was broken in them. */
+  stoppedLogs: string[];
 }
 
 export interface ProposerServiceLogsRequest {
@@ -1178,6 +1182,7 @@ function createBaseProposerServiceStatusResponse(): ProposerServiceStatusRespons
     links: [],
     activity: undefined,
     ledWithTable: undefined,
+    stoppedLogs: [],
   };
 }
 
@@ -1212,6 +1217,9 @@ export const ProposerServiceStatusResponse: MessageFns<ProposerServiceStatusResp
     }
     if (message.ledWithTable !== undefined) {
       writer.uint32(80).uint64(message.ledWithTable);
+    }
+    for (const v of message.stoppedLogs) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -1307,6 +1315,14 @@ export const ProposerServiceStatusResponse: MessageFns<ProposerServiceStatusResp
             }
 
             message.ledWithTable = longToNumber(reader.uint64());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.stoppedLogs.push(reader.string());
             continue;
           }
         }
