@@ -1,4 +1,4 @@
-/** The commands of a store, as `synodctl --help` shows them. They speak the API of etcd, and work with an etcd as well. */
+/** The commands of a store, as `synodctl --help` shows them. They speak the API of etcd. All but those that install a state work with an etcd as well. */
 import { Option } from 'commander';
 import type { Command } from 'commander';
 import { alarms, compactStore, deleteKeys, getKeys, putKey, transact, watchKeys } from './commands/kv.ts';

@@ -164,6 +164,23 @@ test('whoever saves a snapshot of an unknown format hears that synodctl does not
   expect(saved).toMatchObject({ code: 0, err: [expect.stringContaining('cannot restore')] });
 });
 
+test('nothing is restored or imported into a server without installs, such as an etcd', async () => {
+  const etcd = new Server();
+  const port = await new Promise<number>((resolve) => {
+    etcd.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => resolve(bound));
+  });
+  const results: Result[] = [];
+  for (const args of [
+    ['snapshot', 'restore', fileOf([key('a')])],
+    ['import', '--from', source.address],
+    ['import', '--from', source.address, '--follow', '--switch-file', join(folder, 'switch')],
+  ])
+    results.push(await synodctl(`127.0.0.1:${port}`, [...args, '--replace']));
+  etcd.forceShutdown();
+  const refusal = { code: 2, err: [expect.stringContaining('snapshot save FILE --format etcd')] };
+  expect(results).toMatchObject([refusal, refusal, refusal]);
+});
+
 test('a source that may need TLS is reported with the option for the source', async () => {
   // As a server with TLS does when it gets plain bytes.
   const server = createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.end()));

@@ -169,9 +169,8 @@ export function report(copied: Copied | Mirrored, { io, json }: StoreContext): n
 }
 
 function linesOf(copied: Copied | Mirrored): string[] {
-  const { keys, leases, ended, users, refused, revision, keepsRevisions, isOpen, keptLogin } = copied;
+  const { keys, leases, ended, users, refused, revision, isOpen, keptLogin } = copied;
   const left = [
-    ...(keepsRevisions ? [] : ['revisions: etcd gives the keys new ones, so restart the programs that remember them']),
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease had ended`]),
     ...(users.length === 0 ? [] : [passwordsText(users)]),
     ...refused.slice(0, LINES_MAX),

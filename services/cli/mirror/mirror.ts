@@ -12,12 +12,11 @@ import { mayPass } from '../../../shared/client/store/errors.ts';
 import { linkedTo } from '../../../shared/client/streams.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { countText, showLine } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { installed, PROGRESS_MS, transfer } from '../store/copy.ts';
 import type { Copied, CopyOptions, Transferred } from '../store/copy.ts';
-import { Installer } from '../store/installer.ts';
+import type { Installer } from '../store/installer.ts';
 import type { StoreContext } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
 import { leaseIdsOf, leasesOf, originOf, revisionOf } from '../store/source.ts';
@@ -52,12 +51,7 @@ export async function mirror(
     running = new Mirror({ source, installer, keys, options, context }, users);
     return transfer(await running.untilSwitch(), installer, options, context);
   };
-  const open = (): Promise<Installer> =>
-    Installer.begin(target, options.replace, context.io.signal).catch((error: unknown) => {
-      if (!(error instanceof ClientError) || error.code !== 'UNIMPLEMENTED') throw error;
-      throw new UsageError('--follow needs a store of Synod as its target. For an etcd, see snapshot save --format');
-    });
-  const { bytes: _bytes, ...copied } = await installed(open, fill, context);
+  const { bytes: _bytes, ...copied } = await installed(target, options, fill, context);
   return running.completed(copied);
 }
 

@@ -1,20 +1,17 @@
 /** Brings a state from any source into a store. A source is its records, in the order of proto/synod/store/v1/snapshot.proto. */
-import { hasReason, messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { hasReason, SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ROOT } from '../../../shared/kv/rights.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { bytesText, countText } from '../../../shared/ops/text.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
 import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotOrigin } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { EXIT, INTERRUPTED, nothingDone, PartialError } from '../exit.ts';
 import { Fitting } from './fitting.ts';
 import { Installer } from './installer.ts';
 import type { StoreContext } from './place.ts';
-import type { Target } from './target.ts';
-import { EtcdWriter } from './to-etcd.ts';
 
 export interface CopyOptions {
   /** Whether the store may have keys. */
@@ -29,7 +26,6 @@ export interface Copied extends Readonly<Fitting['counts']> {
   readonly refused: readonly string[];
   /** Of the store afterwards. */
   readonly revision: number;
-  readonly keepsRevisions: boolean;
   /** Whether the store serves callers who do not log in. */
   readonly isOpen: boolean;
   /** Whether login is on only because it was on in the store before. */
@@ -38,7 +34,7 @@ export interface Copied extends Readonly<Fitting['counts']> {
   readonly users: readonly string[];
 }
 
-/** What a target needs to publish all that it has got, and what is said of that. */
+/** What an installer needs to publish all that it has got, and what is said of that. */
 export interface Transferred {
   readonly origin: SnapshotOrigin;
   readonly rootPassword: string;
@@ -47,44 +43,39 @@ export interface Transferred {
 
 export const PROGRESS_MS = 5_000;
 
-/** If it rejects, a store of Synod is as it was, unless the outcome is unknown. */
+/** If it rejects, the store is as it was, unless the outcome is unknown. */
 export function copy(
   records: AsyncIterable<Recorded>,
   client: StoreClient,
   options: CopyOptions,
   context: StoreContext,
 ): Promise<Copied> {
-  return installed(
-    () => begin(client, options.replace, context.io.signal),
-    (target) => transfer(records, target, options, context),
-    context,
-  );
+  return installed(client, options, (installer) => transfer(records, installer, options, context), context);
 }
 
-/** Opens a target, has it filled, and publishes it. After any failure it is discarded. */
-export async function installed<T extends Target>(
-  open: () => Promise<T>,
-  fill: (target: T) => Promise<Transferred>,
+/** Begins an install, has it filled, and publishes it. After any failure it is discarded. */
+export async function installed(
+  client: StoreClient,
+  { replace }: CopyOptions,
+  fill: (installer: Installer) => Promise<Transferred>,
   context: StoreContext,
 ): Promise<Copied> {
   const { io } = context;
   io.changing?.();
   // Ctrl-C waits until what was staged is given back.
   const ended = io.undoing?.();
-  let target: T | undefined;
+  let installer: Installer | undefined;
   let isPublishing = false;
   try {
-    target = await open();
-    const { origin, rootPassword, fitting } = await fill(target);
+    installer = await Installer.begin(client, replace, io.signal);
+    const { origin, rootPassword, fitting } = await fill(installer);
     isPublishing = true;
-    const { revision, auth, withoutPassword: users } = await target.publish(origin, rootPassword);
+    const { revision, auth, withoutPassword: users } = await installer.publish(origin, rootPassword);
     const login = { isOpen: !auth, keptLogin: auth && !origin.auth, users };
     const { counts, refused } = fitting;
-    return { ...counts, refused, revision: Number(revision), keepsRevisions: target.isAtomic, ...login };
+    return { ...counts, refused, revision: Number(revision), ...login };
   } catch (error) {
-    await target?.discard();
-    if (target?.isAtomic === false && !(error instanceof UsageError))
-      throw new PartialError(`${messageOf(error)}. To go on, run the same again with --replace`, EXIT.unknown);
+    await installer?.discard();
     const isUnknown = isPublishing && !(error instanceof SynodError && error.outcome === 'none');
     if (io.signal.aborted) throw isUnknown ? new PartialError(INTERRUPTED, EXIT.unknown) : nothingDone();
     throw hasReason(error, 'store-not-empty') ? notEmpty(context) : error;
@@ -93,18 +84,9 @@ export async function installed<T extends Target>(
   }
 }
 
-async function begin(client: StoreClient, replace: boolean, signal: AbortSignal): Promise<Target> {
-  try {
-    return await Installer.begin(client, replace, signal);
-  } catch (error) {
-    if (!(error instanceof ClientError) || error.code !== 'UNIMPLEMENTED') throw error;
-    return EtcdWriter.begin(client, replace);
-  }
-}
-
 export async function transfer(
   records: AsyncIterable<Recorded> | Iterable<Recorded>,
-  target: Target,
+  installer: Installer,
   options: CopyOptions,
   context: StoreContext,
 ): Promise<Transferred> {
@@ -115,7 +97,7 @@ export async function transfer(
   let { rootPassword } = options;
   const passwordOfRoot = async (): Promise<string> => {
     const canLogIn =
-      root !== undefined && (root.options?.noPassword === true || (target.isAtomic && root.password.length > 0));
+      root !== undefined && (root.options?.noPassword === true || root.password.length > 0);
     return origin.auth && !canLogIn ? options.askPassword() : '';
   };
   const sayProgress = progressOf(context);
@@ -126,7 +108,7 @@ export async function transfer(
     // All users are known by now, and nobody should be asked only after the long part.
     if (record.$case === 'key') rootPassword ??= await passwordOfRoot();
     const taken = fitting.take(record);
-    if (taken !== undefined) await target.add(taken);
+    if (taken !== undefined) await installer.add(taken);
     sayProgress(fitting.counts);
   }
   return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), fitting };

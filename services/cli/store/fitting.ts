@@ -105,6 +105,6 @@ function joined(permissions: readonly Permission[]): Permission[] {
   return [...byRange.values()];
 }
 
-export function rangeOf({ key, rangeEnd }: Permission): string {
+function rangeOf({ key, rangeEnd }: Permission): string {
   return JSON.stringify([nameOf(key), nameOf(rangeEnd)]);
 }

@@ -6,7 +6,7 @@ import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
-import type { Target } from './target.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 
 /** Of one part, unless it has only one record. */
 const PART_BYTES = 1024 * 1024;
@@ -17,8 +17,11 @@ const PATIENCE_MS = 60_000;
 
 const { install } = InstallServiceService;
 
-export class Installer implements Target {
-  readonly isAtomic = true;
+const NOT_SYNOD =
+  'the target is not a store of Synod, and a running etcd cannot take a whole state at once. To move to etcd, use synodctl snapshot save FILE --format etcd, and then etcdutl snapshot restore';
+
+/** Clients see nothing of what is added before `publish`. */
+export class Installer {
   readonly #client: StoreClient;
   readonly #id: bigint;
   readonly #signal: AbortSignal;
@@ -35,15 +38,20 @@ export class Installer implements Target {
     this.#signal = signal;
   }
 
-  /** Rejects with UNIMPLEMENTED if the store is an etcd. */
+  /** Rejects with a UsageError if the store is an etcd. */
   static async begin(client: StoreClient, replace: boolean, signal: AbortSignal): Promise<Installer> {
     const request: InstallRequest = { id: 0n, step: { $case: 'begin', value: { replace } } };
     for (;;) {
-      const { id } = await client.ask(install, request, { effect: 'none', attemptMs: client.timeoutMs, signal });
+      const { id } = await client
+        .ask(install, request, { effect: 'none', attemptMs: client.timeoutMs, signal })
+        .catch((error: unknown) => {
+          throw error instanceof ClientError && error.code === 'UNIMPLEMENTED' ? new UsageError(NOT_SYNOD) : error;
+        });
       if (id !== 0n) return new Installer(client, id, signal);
     }
   }
 
+  /** A lease comes before its keys, and keys come in their order. */
   async add(whole: Recorded): Promise<void> {
     for (const record of piecesOf(whole)) {
       const bytes = weightOf(record);
@@ -73,12 +81,14 @@ export class Installer implements Target {
     return before;
   }
 
+  /** `rootPassword` is empty if root keeps the password that the records have. */
   async publish(origin: SnapshotOrigin, rootPassword: string): Promise<InstallResponse> {
     await this.flush();
     await this.#sent;
     return this.#send({ $case: 'publish', value: { parts: this.#parts, origin, rootPassword } }, 'repeatable');
   }
 
+  /** Gives back the space of what was added, if the store answers. */
   async discard(): Promise<void> {
     const request: InstallRequest = { id: this.#id, step: { $case: 'discard', value: {} } };
     await this.#client.ask(install, request, { effect: 'none' }).catch((error: unknown) => {

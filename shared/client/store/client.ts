@@ -447,12 +447,6 @@ export class StoreClient {
     });
   }
 
-  /** Whether the calls may count as those of this user. Only the store knows for whom a certificate stands. */
-  mayActAs(name: string): boolean {
-    const { user, tls } = this.#place;
-    return user === undefined ? tls?.cert !== undefined : user.name === name;
-  }
-
   /** Ends calls and watches, has leases released, and closes the connections once that is done. */
   close(): void {
     void this.end();

@@ -19,8 +19,6 @@ export interface Page {
 }
 
 export interface PageOptions {
-  /** Whether all pages are of one revision, which is the default, or each as the store is by then. */
-  readonly isPinned?: boolean;
   /** 0: the present one. */
   readonly revision?: bigint;
   readonly limit?: number;
@@ -63,7 +61,6 @@ export async function* pagesOf(
     limit = Infinity,
     keysOnly = false,
     local = false,
-    isPinned = true,
     onTooLarge,
     readPage = (request) => client.call(KVService.range, request, { repeatable: true }),
   }: PageOptions = {},
@@ -89,7 +86,7 @@ export async function* pagesOf(
       const answer = await read(from, size);
       ({ kvs, more } = answer);
       last = kvs.at(-1);
-      if (isPinned && revision === 0n) revision = answer.header?.revision ?? 0n;
+      if (revision === 0n) revision = answer.header?.revision ?? 0n;
     } catch (error) {
       if (!isTooLarge(error)) throw error;
       if (size > 1) {

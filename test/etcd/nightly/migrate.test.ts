@@ -1,5 +1,5 @@
 /**
- * Goal: whoever has an etcd can take it to Synod and back, and use both by synodctl. Method: a real etcd, a real cluster of Synod, synodctl in
+ * Goal: whoever has an etcd can take it to Synod, and use both by synodctl. Method: a real etcd, a real cluster of Synod, synodctl in
  * this process, and etcdctl.
  */
 import { spawnSync } from 'node:child_process';
@@ -106,7 +106,7 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
     expect(await said(synod)).toEqual(await said(etcd.address));
   });
 
-  test('an etcd with users is copied with its revisions and its login, again, and back', async () => {
+  test('an etcd with users is copied with its revisions and its login, also twice, and is never written to', async () => {
     const { address } = etcd;
     for (let i = 0; i < 300; i++)
       expect((await fetch(`http://${address}/v3/kv/put`, { method: 'POST', body: keyValue(`k/${i}`, i) })).ok).toBe(
@@ -139,29 +139,12 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
     etcdctl(address, 'del', 'k/2', ROOT);
     await copied(...from);
     expect(inFull(synod)).toEqual(inFull(address));
-    const [, later = ''] = etcdctl(synod, 'lease', 'grant', '1000', ROOT).split(' ');
-    for (const command of [
-      'put k/3 here',
-      'del k/1 --prefix',
-      `put line/z first --lease=${later}`,
-      `put line/a second --lease=${lease}`,
-      'role revoke-permission reader k/ --prefix=true',
-      'role grant-permission reader write line/ --prefix=true',
-      'user add bob --new-user-password=secret',
-      'user grant-role bob reader',
-      'user revoke-role ann reader',
-    ])
-      etcdctl(synod, ...command.split(' '), ROOT);
+    etcdctl(synod, 'put', 'k/3', 'here', ROOT);
     const back = ['import', '--from', synod, '--user', 'root:top', '--to', address, '--to-user', 'root:top'];
-    expect(await synodctl(synod, back)).toMatchObject({ code: 1, err: [expect.stringContaining('has keys already')] });
-    // The source has login on, so the etcd gets it back.
-    etcdctl(address, 'auth', 'disable', ROOT);
-    expect(await copied(...back, '--replace')).toMatchObject({ users: ['bob'], keepsRevisions: false });
-    expect(() => keysOf(address)).toThrow('user name is empty');
-    expectSame('get', '', '--prefix');
-    expectSame('get', 'line/', '--prefix', '--sort-by=CREATE');
-    expectSame('role', 'get', 'reader');
-    for (const name of ['ann', 'bob']) expectSame('user', 'get', name);
+    const before = inFull(address);
+    const refusal = { code: 2, err: [expect.stringContaining('--format etcd')] };
+    expect(await synodctl(synod, [...back, '--replace'])).toMatchObject(refusal);
+    expect(inFull(address)).toEqual(before);
   });
 
   test('a snapshot by etcdctl is restored by synodctl', async () => {
