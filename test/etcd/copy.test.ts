@@ -108,28 +108,28 @@ test('permissions of a role for the same keys add up, at every run', async () =>
   }
 });
 
-test('roles, users and permissions that the store refuses are named, and everything else is copied', async () => {
+test('a state with parts that no store can hold is refused, and each of them is named', async () => {
+  await kv(store, 'put', 'old', '1');
   const long = 'l'.repeat(2_000);
-  const records = [
-    role(long),
-    role('wide', [Type.READ, long], [Type.WRITE, 'm']),
-    user('ann', long, 'wide'),
-    user(long),
-  ];
-  const { code, out } = await restore([...records, key('k'), key(long)], '--json');
-  expect([code, JSON.parse(out.at(-1)!.replaceAll(long, 'LONG'))]).toMatchObject([
+  const records = [role(long), role('wide', [Type.READ, long]), user('ann', long, 'wide'), user(long)];
+  const { code, err } = await restore([...records, key('k'), key('large', 'x'.repeat(1_600_000)), key(long)]);
+  expect([code, ...err.map((line) => line.replaceAll(long, 'LONG'))]).toEqual([
     1,
-    {
-      keys: 2,
-      users: ['ann'],
-      refused: [
-        'role LONG: it has more than 1891 bytes',
-        'role LONG of user ann: there is no such role',
-        'user LONG: it has more than 1891 bytes',
-      ],
-    },
+    'cannot be copied: role LONG: it has more than 1891 bytes',
+    'cannot be copied: role LONG of user ann: there is no such role',
+    'cannot be copied: user LONG: it has more than 1891 bytes',
+    'cannot be copied: key large: with its value, it is larger than 1.5 MiB',
+    expect.stringMatching(/4 items .* nothing was changed/),
   ]);
+  expect([await keysOf(store), store.node.head.revision]).toEqual([['old'], 2]);
+});
+
+test('long keys, and permissions for them, are copied', async () => {
+  const long = 'l'.repeat(2_000);
+  const records = [role('wide', [Type.READ, long], [Type.WRITE, 'm']), user('ann', 'wide'), key(long)];
+  expect(await restore(records)).toMatchObject({ code: 0 });
   expect([await typesOf('wide'), await rolesOf('ann')]).toEqual([[Type.READ, Type.WRITE], ['wide']]);
+  expect(await keysOf(store)).toEqual([long]);
 });
 
 test('the role root is copied', async () => {
@@ -403,10 +403,25 @@ test('without --replace, a key that somebody writes meanwhile stops the install'
   expect([code, err, await keysOf(store)]).toEqual([1, [expect.stringContaining('has keys already')], ['theirs']]);
 });
 
-test('a state beyond the quota is refused', async () => {
-  store.served.settings = { ...store.served.settings, quotaBytes: 1024 * 1024 };
+test.each([
+  ['its second part', 1_000_000],
+  ['its last part', 2_000_000],
+])('a state that exceeds the quota with %s is refused', async (_, quotaBytes) => {
+  store.served.settings = { ...store.served.settings, quotaBytes };
   const { code, err } = await restore(LARGE);
   expect([code, err, await keysOf(store)]).toEqual([1, [expect.stringContaining('exceeds the quota')], []]);
+});
+
+test('a restore says that a store which was full still refuses puts', async () => {
+  store.served.settings = { ...store.served.settings, quotaBytes: 1_000 };
+  const put = async (value: string): Promise<number> => (await synodctl(store.address, ['kv', 'put', 'k', value])).code;
+  const isFull = async (): Promise<unknown> =>
+    (JSON.parse((await restore([key('a')], '--json')).out.at(-1)!) as { isFull: unknown }).isFull;
+  expect([await isFull(), await put('x'.repeat(1_000)), await isFull()]).toEqual([false, 1, true]);
+  expect((await restore([key('a')])).out.at(-1)).toMatch(/NOSPACE.*synodctl kv alarm --off$/);
+  expect(await put('x')).toBe(1);
+  await kv(store, 'alarm', '--off');
+  expect(await put('x')).toBe(0);
 });
 
 const { call } = StoreClient.prototype as { call: (this: StoreClient, ...args: unknown[]) => Promise<unknown> };
@@ -427,12 +442,12 @@ async function imported(names: readonly string[], onRead: (request: RangeRequest
   return WAYS.import().finally(() => jest.restoreAllMocks());
 }
 
-test('a key whose value cannot be read at the source is named', async () => {
-  const { code, out } = await imported(['large'], ({ keysOnly }) => {
+test('a key whose value cannot be read at the source is named, and nothing is imported', async () => {
+  const { code, err } = await imported(['large'], ({ keysOnly }) => {
     if (!keysOnly)
       throw new ClientError('INVALID_ARGUMENT', 'request is too large', 'none').because('message-too-large');
   });
-  expect([code, out.at(-1)]).toEqual([1, '- key large: its value is too large']);
+  expect([code, err[0], store.node.head.revision]).toEqual([1, expect.stringContaining('key large:'), 1]);
 });
 
 test('an import begins again after a compaction at the source', async () => {

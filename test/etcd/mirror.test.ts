@@ -15,6 +15,7 @@ import { endedWatchError } from '../../shared/client/store/errors.ts';
 import { isSwept } from '../../shared/kv/compaction.ts';
 import { stagedBytes } from '../../shared/kv/install.ts';
 import { AuthService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../support/cluster.ts';
 import { Peer } from '../support/etcd-peer.ts';
 import { LocalStore } from '../support/local-store.ts';
@@ -167,14 +168,30 @@ test('the end of a lease does not hold up the switch, and the deletion of a key 
   expect(running.said).toContainEqual(expect.stringMatching(/^0 keys and 0 leases are in the store/));
 });
 
-test('a write that comes while the state is installed is named, with exit code 1', async () => {
+test('a value that is too large holds up the switch until it is replaced', async () => {
+  // No store of Synod takes such a value, so it is put into the answers of the source.
+  jest.spyOn(StoreClient.prototype, 'heard').mockImplementation((_connection, answer) => {
+    for (const { kv: changed } of (answer as Partial<WatchResponse>).events ?? [])
+      if (changed?.version === 1n) changed.value = new Uint8Array(1_600_000);
+  });
+  const running = await follow();
+  await kv(source, 'put', 'large', 'first');
+  await expect(running.switch()).rejects.toThrow('a store cannot hold key large');
+  await running.says('not switched');
+  expect(store.node.head.revision).toBe(1);
+  await kv(source, 'put', 'large', 'second');
+  expect(await running.switch()).toBe(0);
+  expect(await allOf(store)).toEqual(await allOf(source));
+});
+
+test('a write that comes while the state is installed is named, with exit code 3', async () => {
   const running = await follow();
   const spy = jest.spyOn(Installer.prototype, 'publish').mockImplementation(async function (this: Installer, ...args) {
     spy.mockRestore();
     await kv(source, 'put', 'late', '1');
     return this.publish(...args);
   });
-  expect(await running.switch()).toBe(1);
+  expect(await running.switch()).toBe(3);
   expect(running.said.slice(-2)).toEqual([
     'not copied:',
     '- writes to the source during the switch, beginning with key late at revision 2',

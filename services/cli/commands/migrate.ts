@@ -1,6 +1,7 @@
 /** `synodctl snapshot save` and `restore`, and `synodctl import`: a whole store to a file, from a file, and from a running etcd. */
 import { hasReason } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { OK } from '../context.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -10,7 +11,7 @@ import type { StoreClient, StorePlace } from '../../../shared/client/store/clien
 import { parseStore, parseUser } from '../../../shared/ops/store/place.ts';
 import { copy } from '../store/copy.ts';
 import type { Copied, CopyOptions } from '../store/copy.ts';
-import { tooLarge } from '../store/fitting.ts';
+import { misfitError, misfitLine, tooLarge } from '../store/fitting.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
@@ -45,6 +46,8 @@ const SOURCE_MS = 60_000;
 /** Revisions that were compacted at the source before everything was read. */
 const TRIES_MAX = 10;
 const LINES_MAX = 20;
+const STILL_FULL =
+  'the store still has the alarm NOSPACE, so it refuses puts. If all learners have room on their disks, end it: synodctl kv alarm --off';
 
 export async function saveStore(path: string, options: SaveOptions, context: StoreContext): Promise<number> {
   if (options.format === 'etcd') return saveForEtcd(path, options, context);
@@ -120,10 +123,15 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
 async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, context: StoreContext): Promise<Copied> {
   const origin = await originOf(from);
   if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
-  const unread: string[] = [];
-  const records = recordsOf(from, origin, (key) => unread.push(tooLarge(key)));
-  const copied = await copy(records, to, how, context);
-  return { ...copied, refused: [...copied.refused, ...unread] };
+  async function* records(): AsyncGenerator<Recorded, void, undefined> {
+    let unread = 0;
+    yield* recordsOf(from, origin, (key) => {
+      unread++;
+      context.io.err(misfitLine(tooLarge(key)));
+    });
+    if (unread > 0) throw misfitError(unread);
+  }
+  return copy(records(), to, how, context);
 }
 
 export async function copyOptionsOf(
@@ -165,16 +173,16 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
 
 export function report(copied: Copied | Mirrored, { io, json }: StoreContext): number {
   for (const line of json ? [JSON.stringify(copied)] : linesOf(copied).map((each) => showLine(each))) io.out(line);
-  return copied.refused.length === 0 ? OK : EXIT.refused;
+  // Not the code of a refusal, which would tell a script that the store is as it was.
+  return copied.refused.length === 0 ? OK : EXIT.unknown;
 }
 
 function linesOf(copied: Copied | Mirrored): string[] {
-  const { keys, leases, ended, users, refused, revision, isOpen, keptLogin } = copied;
+  const { keys, leases, ended, users, refused, revision, isOpen, keptLogin, isFull } = copied;
   const left = [
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease had ended`]),
     ...(users.length === 0 ? [] : [passwordsText(users)]),
-    ...refused.slice(0, LINES_MAX),
-    ...(refused.length > LINES_MAX ? [`and ${refused.length - LINES_MAX} more (--json lists all)`] : []),
+    ...refused,
   ];
   const login = keptLogin ? 'stays on, with the users that the store had' : `is ${isOpen ? 'off' : 'on'}`;
   const size = 'bytes' in copied ? ` (${bytesText(copied.bytes)})` : '';
@@ -184,6 +192,7 @@ function linesOf(copied: Copied | Mirrored): string[] {
       ? [`stop the source now: what it gets after its revision ${copied.sourceRevision} is not copied`]
       : []),
     ...(left.length === 0 ? [] : ['not copied:', ...left.map((line) => `- ${line}`)]),
+    ...(isFull ? [STILL_FULL] : []),
   ];
 }
 

@@ -1,11 +1,11 @@
 /** Keeps the staged keys of an install equal to those of a running source. */
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
-import { Event, Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { progressOf } from '../store/copy.ts';
-import { KEY_VALUE_BYTES_MAX, tooLarge } from '../store/fitting.ts';
+import { KEY_VALUE_BYTES_MAX, misfitLine, tooLarge } from '../store/fitting.ts';
 import type { Installer } from '../store/installer.ts';
 import type { StoreContext } from '../store/place.ts';
 import type { Origin } from '../store/source.ts';
@@ -17,7 +17,7 @@ export class MirroredKeys {
   revision: bigint;
   /** How many keys the source had at that revision, by what it has told. */
   count: number;
-  /** Why keys are left out, by their names. A later change may mend that. */
+  /** Why keys cannot be staged, by their names. They hold up the switch until they are deleted or shortened. */
   readonly refused = new Map<string, string>();
   readonly #source: StoreClient;
   readonly #installer: Installer;
@@ -67,8 +67,7 @@ export class MirroredKeys {
     const { key, value } = kv;
     if (type === Event_EventType.PUT && key.length + value.length > KEY_VALUE_BYTES_MAX) {
       this.#refuse(key);
-      // An older value must not pass for the present one.
-      return this.#installer.change(Event.create({ type: Event_EventType.DELETE, kv: { key } }));
+      return Promise.resolve();
     }
     if (this.refused.size > 0) this.refused.delete(nameOf(key));
     return this.#installer.change({ type, kv, prevKv: undefined });
@@ -76,7 +75,7 @@ export class MirroredKeys {
 
   #refuse(key: Uint8Array): void {
     // At once, while there is time to do something about it.
-    if (!this.refused.has(nameOf(key))) this.#context.io.err(`will not be copied: ${tooLarge(key)}`);
+    if (!this.refused.has(nameOf(key))) this.#context.io.err(misfitLine(tooLarge(key)));
     this.refused.set(nameOf(key), tooLarge(key));
   }
 }

@@ -16,6 +16,7 @@ import { realClock } from '../../../shared/process/clock.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { installed, PROGRESS_MS, transfer } from '../store/copy.ts';
 import type { Copied, CopyOptions, Transferred } from '../store/copy.ts';
+import { Fitting } from '../store/fitting.ts';
 import type { Installer } from '../store/installer.ts';
 import type { StoreContext } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
@@ -97,8 +98,8 @@ class Mirror {
     ]);
     return {
       ...copied,
-      keys: keys.count - keys.refused.size,
-      refused: [...late, ...copied.refused, ...keys.refused.values()],
+      keys: keys.count,
+      refused: late,
       sourceRevision: Number(keys.revision),
     };
   }
@@ -163,6 +164,10 @@ class Mirror {
     const write = await firstWriteIn(source, { after: asked, upTo: revision, signal });
     if (write !== undefined) return `the source is still written to: ${textOf(write)}`;
     const { auth, records } = this.#users;
+    const misfits = [...keys.refused.values()];
+    const fitting = new Fitting((why) => misfits.push(why));
+    for (const record of records) fitting.take(record);
+    if (misfits.length > 0) return `a store cannot hold ${misfits.join('; ')}`;
     return [{ $case: 'origin', value: { revision, auth } }, ...leases, ...records];
   }
 

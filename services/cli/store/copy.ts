@@ -9,7 +9,7 @@ import { bytesText, countText } from '../../../shared/ops/text.ts';
 import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotOrigin } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { EXIT, INTERRUPTED, nothingDone, PartialError } from '../exit.ts';
-import { Fitting } from './fitting.ts';
+import { Fitting, misfitError, misfitLine } from './fitting.ts';
 import { Installer } from './installer.ts';
 import type { StoreContext } from './place.ts';
 
@@ -23,7 +23,10 @@ export interface CopyOptions {
 }
 
 export interface Copied extends Readonly<Fitting['counts']> {
+  /** What the source got too late to be copied. Only `import --follow` finds that out. */
   readonly refused: readonly string[];
+  /** Whether the store has the alarm NOSPACE, which an install leaves on: its cause may be the disk of any learner. */
+  readonly isFull: boolean;
   /** Of the store afterwards. */
   readonly revision: number;
   /** Whether the store serves callers who do not log in. */
@@ -38,7 +41,7 @@ export interface Copied extends Readonly<Fitting['counts']> {
 export interface Transferred {
   readonly origin: SnapshotOrigin;
   readonly rootPassword: string;
-  readonly fitting: Fitting;
+  readonly counts: Fitting['counts'];
 }
 
 export const PROGRESS_MS = 5_000;
@@ -68,12 +71,13 @@ export async function installed(
   let isPublishing = false;
   try {
     installer = await Installer.begin(client, replace, io.signal);
-    const { origin, rootPassword, fitting } = await fill(installer);
+    const { origin, rootPassword, counts } = await fill(installer);
+    // Ask first, because the new state may not have the user that this command is logged in as.
+    const isFull = await installer.hasSpaceAlarm();
     isPublishing = true;
     const { revision, auth, withoutPassword: users } = await installer.publish(origin, rootPassword);
     const login = { isOpen: !auth, keptLogin: auth && !origin.auth, users };
-    const { counts, refused } = fitting;
-    return { ...counts, refused, revision: Number(revision), ...login };
+    return { ...counts, refused: [], isFull, revision: Number(revision), ...login };
   } catch (error) {
     await installer?.discard();
     const isUnknown = isPublishing && !(error instanceof SynodError && error.outcome === 'none');
@@ -84,6 +88,7 @@ export async function installed(
   }
 }
 
+/** Stages the records. If a store cannot hold some of them, it names each one, and then rejects. */
 export async function transfer(
   records: AsyncIterable<Recorded> | Iterable<Recorded>,
   installer: Installer,
@@ -91,13 +96,16 @@ export async function transfer(
   context: StoreContext,
 ): Promise<Transferred> {
   const { io } = context;
-  const fitting = new Fitting();
+  let misfits = 0;
+  const fitting = new Fitting((why) => {
+    misfits++;
+    io.err(misfitLine(why));
+  });
   let origin: SnapshotOrigin = { revision: 0n, auth: false };
   let root: User | undefined;
   let { rootPassword } = options;
   const passwordOfRoot = async (): Promise<string> => {
-    const canLogIn =
-      root !== undefined && (root.options?.noPassword === true || root.password.length > 0);
+    const canLogIn = root !== undefined && (root.options?.noPassword === true || root.password.length > 0);
     return origin.auth && !canLogIn ? options.askPassword() : '';
   };
   const sayProgress = progressOf(context);
@@ -108,10 +116,11 @@ export async function transfer(
     // All users are known by now, and nobody should be asked only after the long part.
     if (record.$case === 'key') rootPassword ??= await passwordOfRoot();
     const taken = fitting.take(record);
-    if (taken !== undefined) await installer.add(taken);
+    if (taken !== undefined && misfits === 0) await installer.add(taken);
     sayProgress(fitting.counts);
   }
-  return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), fitting };
+  if (misfits > 0) throw misfitError(misfits);
+  return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), counts: fitting.counts };
 }
 
 /** What it returns may be called for every key: it prints a line only now and then. */

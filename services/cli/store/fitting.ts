@@ -1,4 +1,5 @@
-/** Leaves out of a state what no store of Synod can hold, although an etcd can, and counts the rest. */
+/** Finds the parts of a state that no store of Synod can hold, although an etcd can, and counts the rest. */
+import { SynodError } from '../../../shared/base/errors.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { nameOf } from '../../../shared/client/store/keys.ts';
@@ -6,6 +7,7 @@ import { ROOT } from '../../../shared/kv/rights.ts';
 import { NAME_BYTES_MAX } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { GRANTS_MAX } from '../../../shared/kv/users.ts';
+import { countText, showLine } from '../../../shared/ops/text.ts';
 import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -18,10 +20,14 @@ const LONG = `it has more than ${NAME_BYTES_MAX} bytes`;
 export class Fitting {
   /** `bytes`: of keys and values. `ended`: keys that are left out because their leases have ended. */
   readonly counts = { keys: 0, bytes: 0, leases: 0, ended: 0 };
-  /** What is left out, with the reason. */
-  readonly refused: string[] = [];
+  readonly #onMisfit: (why: string) => void;
   readonly #leases = new Set<string>();
   readonly #roles = new Set([ROOT]);
+
+  /** `onMisfit` is called with the name of each part that is beyond a limit, and the reason. */
+  constructor(onMisfit: (why: string) => void) {
+    this.#onMisfit = onMisfit;
+  }
 
   /** What is installed of this record; undefined for nothing. */
   take(record: Recorded): Recorded | undefined {
@@ -44,7 +50,7 @@ export class Fitting {
   #takesKey({ key, value, lease }: KeyValue): boolean {
     const bytes = key.length + value.length;
     if (lease !== 0n && !this.#leases.has(idKey(lease))) this.counts.ended++;
-    else if (bytes > KEY_VALUE_BYTES_MAX) this.refused.push(tooLarge(key));
+    else if (bytes > KEY_VALUE_BYTES_MAX) this.#onMisfit(tooLarge(key));
     else {
       this.counts.keys++;
       this.counts.bytes += bytes;
@@ -75,7 +81,7 @@ export class Fitting {
   }
 
   #takesName(kind: 'role' | 'user', name: Uint8Array): boolean {
-    if (name.length > NAME_BYTES_MAX) this.refused.push(`${kind} ${decodeText(name)}: ${LONG}`);
+    if (name.length > NAME_BYTES_MAX) this.#onMisfit(`${kind} ${decodeText(name)}: ${LONG}`);
     return name.length <= NAME_BYTES_MAX;
   }
 
@@ -84,14 +90,25 @@ export class Fitting {
     for (const each of all) {
       const why = taken.length === GRANTS_MAX ? `${String(GRANTS_MAX)} are the limit` : whyNot?.(each);
       if (why === undefined) taken.push(each);
-      else this.refused.push(`${show(each)}: ${why}`);
+      else this.#onMisfit(`${show(each)}: ${why}`);
     }
     return taken;
   }
 }
 
 export function tooLarge(key: Uint8Array): string {
-  return `key ${showKey(key)}: its value is too large`;
+  return `key ${showKey(key)}: with its value, it is larger than 1.5 MiB`;
+}
+
+export function misfitLine(why: string): string {
+  return showLine(`cannot be copied: ${why}`);
+}
+
+export function misfitError(count: number): SynodError {
+  return new SynodError(
+    'FAILED_PRECONDITION',
+    `a store cannot hold the ${countText(count, 'item')} named above. Delete or shorten each at the source, and try again`,
+  );
 }
 
 /** One permission for each range. etcd may keep several, which add up. */

@@ -1,8 +1,9 @@
 /** Installs a state into a store of Synod (proto/synod/store/v1/install.proto). */
 import { ClientError } from '../../../shared/client/index.ts';
-import type { StoreClient } from '../../../shared/client/store/client.ts';
+import type { Persistence, StoreClient } from '../../../shared/client/store/client.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
@@ -81,6 +82,11 @@ export class Installer {
     return before;
   }
 
+  async hasSpaceAlarm(): Promise<boolean> {
+    const { errors } = await this.#client.ask(MaintenanceService.status, {}, this.#patiently('none'));
+    return errors.some((error) => error.includes('alarm:NOSPACE'));
+  }
+
   /** `rootPassword` is empty if root keeps the password that the records have. */
   async publish(origin: SnapshotOrigin, rootPassword: string): Promise<InstallResponse> {
     await this.flush();
@@ -98,9 +104,12 @@ export class Installer {
   }
 
   #send(step: InstallRequest['step'], effect: 'none' | 'repeatable'): Promise<InstallResponse> {
+    return this.#client.ask(install, { id: this.#id, step }, this.#patiently(effect));
+  }
+
+  #patiently(effect: 'none' | 'repeatable'): Persistence {
     const attemptMs = this.#client.timeoutMs;
-    const how = { effect, attemptMs, timeoutMs: Math.max(PATIENCE_MS, attemptMs), signal: this.#signal };
-    return this.#client.ask(install, { id: this.#id, step }, how);
+    return { effect, attemptMs, timeoutMs: Math.max(PATIENCE_MS, attemptMs), signal: this.#signal };
   }
 }
 

@@ -20,6 +20,7 @@ import type { Call } from '../../../shared/wire/calls.ts';
  * slot.
  */
 const STEP_BYTES_MAX = LIMITS.valueBytesMax - 32 * 1024;
+const NO_ROOM = 'the install exceeds the quota of the store, or the disk of a learner';
 
 export function installService(store: ServedStore): ServedService {
   return service(served(InstallServiceService), {
@@ -40,6 +41,8 @@ async function settled(store: ServedStore, { id, step }: InstallRequest, call: C
   if (step === undefined) throw new Refusal('the install names no step');
   if (step.$case === 'part') return plain({ $case: 'part', value: await admitted(store, id, step.value) });
   if (step.$case !== 'publish') return plain(step);
+  // The last part may have filled the store, which would then refuse its first put.
+  await requireRoom(store, id);
   const value = await hashed(store, step.value, call);
   return {
     ...plain({ $case: 'publish', value }),
@@ -49,12 +52,15 @@ async function settled(store: ServedStore, { id, step }: InstallRequest, call: C
 }
 
 /** The new state must fit into the quota by itself: the one that it replaces does not count. */
-async function admitted(store: ServedStore, id: bigint, part: InstallPart): Promise<InstallPart> {
-  const { node, settings } = store;
+async function requireRoom({ node, settings }: ServedStore, id: bigint): Promise<void> {
   const quota = (await settings.quotaNow?.()) ?? settings.quotaBytes;
-  if (node.disk !== 'enough' || node.view((rows) => stagedBytes(rows, id)) >= quota)
-    throw new Refusal('the install exceeds the quota of the store, or the disk of a learner');
-  const ttlMin = BigInt(settings.ttlMin);
+  if (node.view((rows) => stagedBytes(rows, id)) >= quota) throw new Refusal(NO_ROOM);
+}
+
+async function admitted(store: ServedStore, id: bigint, part: InstallPart): Promise<InstallPart> {
+  await requireRoom(store, id);
+  if (store.node.disk !== 'enough') throw new Refusal(NO_ROOM);
+  const ttlMin = BigInt(store.settings.ttlMin);
   for (const { record } of part.records)
     if (record?.$case === 'lease' && record.value.grantedTtl < ttlMin) record.value.grantedTtl = ttlMin;
   return part;
