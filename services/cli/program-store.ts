@@ -103,7 +103,7 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
     .option('--switch-file <file>', 'with --follow: create this file to switch (default synod.switch)')
     .option(
       '--quiet-time <duration>',
-      'with --follow: switch only if nobody writes to the etcd for so long (default 2s)',
+      'with --follow: switch only if nobody writes to the etcd or renews a lease for this long (default 2s)',
     );
   placeOptions(copying).action(async (_options: unknown, command: Command) => {
     done(await importStore(optionsOf(command), io));

@@ -168,6 +168,41 @@ test('the end of a lease does not hold up the switch, and the deletion of a key 
   expect(running.said).toContainEqual(expect.stringMatching(/^0 keys and 0 leases are in the store/));
 });
 
+test('a lease with keys that is still renewed holds up the switch, until its holder lets go', async () => {
+  for (const id of ['a1', 'a2', 'a3']) await kv(source, 'lease', 'grant', id === 'a3' ? '3600' : '120', id);
+  await kv(source, 'put', 'job/a1', '', '--lease', 'a1');
+  await kv(source, 'put', 'event', '', '--lease', 'a3');
+  const running = await follow();
+  const call = Reflect.get(StoreClient.prototype, 'call');
+  jest.spyOn(StoreClient.prototype, 'call').mockImplementation(async function (this: StoreClient, ...args) {
+    if (args[0].path === LeaseService.leaseTimeToLive.path)
+      for (const id of ['a1', 'a2']) await kv(source, 'lease', 'renew', id);
+    return call.apply(this, args);
+  });
+  await expect(running.switch()).rejects.toThrow(/renew leases at the source: 00000000000000a1 \(key job\/a1\)$/);
+  await running.says('not switched');
+  expect(store.node.head.revision).toBe(1);
+  await kv(source, 'lease', 'revoke', 'a1');
+  expect(await running.switch()).toBe(0);
+  expect(await keysOf(store)).toEqual(['event']);
+});
+
+test('a lease whose holder was killed holds up the switch only until half of its time is over', async () => {
+  await kv(source, 'lease', 'grant', '100', 'a1');
+  await kv(source, 'put', 'job/a1', '', '--lease', 'a1');
+  const running = await follow();
+  const left = [90n, 60n, 45n];
+  const call = Reflect.get(StoreClient.prototype, 'call');
+  jest.spyOn(StoreClient.prototype, 'call').mockImplementation(async function (this: StoreClient, ...args) {
+    const answer = await call.apply(this, args);
+    if (args[0].path !== LeaseService.leaseTimeToLive.path) return answer;
+    return { ...(answer as object), TTL: left.shift() ?? 45n };
+  });
+  expect(await running.switch()).toBe(0);
+  expect(running.said).toContain('waiting to see whether clients still renew 1 lease');
+  expect(await keysOf(store)).toEqual(['job/a1']);
+});
+
 test('a value that is too large holds up the switch until it is replaced', async () => {
   // No store of Synod takes such a value, so it is put into the answers of the source.
   jest.spyOn(StoreClient.prototype, 'heard').mockImplementation((_connection, answer) => {

@@ -23,6 +23,7 @@ import { showKey } from '../store/shown.ts';
 import { leaseIdsOf, leasesOf, originOf, revisionOf } from '../store/source.ts';
 import { firstWriteIn } from './changes.ts';
 import { MirroredKeys } from './keys.ts';
+import { findRenewedLeases } from './leases.ts';
 import type { Switch } from './switch.ts';
 import { usersOf, versionOf } from './users.ts';
 import type { Users } from './users.ts';
@@ -79,7 +80,10 @@ class Mirror {
     const { options, context } = this.#parts;
     const { io, json } = context;
     for (;;) {
-      if (!json) io.out(showLine(`to switch, stop the clients that write, and then create the file ${options.file}`));
+      if (!json)
+        io.out(
+          showLine(`to switch, stop the clients that write or hold leases, and then create the file ${options.file}`),
+        );
       await this.#followUntilAsked();
       await rm(options.file, { force: true });
       const rest = await this.#settle().catch(whyAway);
@@ -152,9 +156,9 @@ class Mirror {
     const { source, keys, options, context } = this.#parts;
     const { signal } = context.io;
     const asked = await revisionOf(source);
-    const quiet = sleep(realClock, options.quietMs, signal);
     await this.#catchUp(asked);
-    await quiet;
+    const renewed = await findRenewedLeases(source, options.quietMs, context);
+    if (renewed.length > 0) return `clients still renew leases at the source: ${renewed.join(', ')}`;
     // Before the last revision is read: a lease that is missing here has lost its keys by then.
     const leases = await Array.fromAsync(leasesOf(source, await leaseIdsOf(source)));
     this.#users = await usersOf(source, context, this.#users);

@@ -16,7 +16,7 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, pagesOf } from '../../../shared/client/store/keys.ts';
 
 /** Leases that are asked for at the same time. */
-const LEASES_AT_ONCE = 50;
+export const LEASES_AT_ONCE = 50;
 
 const AGAIN = { repeatable: true };
 

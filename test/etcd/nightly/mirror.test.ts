@@ -2,12 +2,14 @@
  * Goal: `import --follow` keeps up with a real etcd that is written to and loses members, and brings its passwords.
  * Method: three members of etcd, and a store in this process.
  */
-import { join } from 'node:path';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../../support/cluster.ts';
 import { Peer } from '../../support/etcd-peer.ts';
-import { buildServer, Etcd, etcdTools } from '../../support/etcd.ts';
+import { buildEtcd, Etcd, etcdTools } from '../../support/etcd.ts';
+import type { Programs } from '../../support/etcd.ts';
 import { describeWith } from '../../support/examples.ts';
 import { LocalStore } from '../../support/local-store.ts';
 import { RunningMirror } from '../../support/mirror.ts';
@@ -20,12 +22,13 @@ jest.setTimeout(900_000);
 
 describeWith(etcdTools(), 'a mirror of a real etcd', () => {
   const { path: folder, remove } = scratch();
+  let programs: Programs;
   let etcd: Etcd;
   let store: LocalStore;
   let mirror: RunningMirror | undefined;
   beforeAll(async () => {
-    const program = buildServer(folder, join(import.meta.dirname, '../go'));
-    etcd = await Etcd.start(program, folder, await freePorts(6), true);
+    programs = buildEtcd(folder);
+    etcd = await Etcd.start(programs.etcd, folder, await freePorts(6), true);
     store = await LocalStore.withSecret(SECRET);
   });
   afterAll(async () => {
@@ -69,5 +72,27 @@ describeWith(etcdTools(), 'a mirror of a real etcd', () => {
     expect(mirror.said).toContainEqual(expect.stringMatching(/^5 keys and 2 leases .* login is on$/));
     const allOf = (at: string): Promise<string[]> => kv(at, 'get', '', '--prefix', '--json');
     expect(await allOf(store.address)).toEqual(await allOf(etcd.address));
+  });
+
+  test('does not switch while etcdctl holds a lock, and does once that is killed', async () => {
+    const logins = ['--user', 'root:secret', '--to-user', 'root:secret'];
+    mirror = new RunningMirror(etcd.address, store.address, folder, ...logins, '--replace');
+    await mirror.says('up to date');
+    const holder = spawn(programs.etcdctl, [
+      '--endpoints',
+      etcd.address,
+      '--user=root:secret',
+      'lock',
+      '--ttl=30',
+      'job',
+    ]);
+    try {
+      const key = String(await once(holder.stdout, 'data')).split('\n')[0] ?? '';
+      await expect(mirror.switch()).rejects.toThrow(`(key ${key})`);
+      await mirror.says('not switched');
+    } finally {
+      holder.kill('SIGKILL');
+    }
+    expect(await mirror.switch()).toBe(0);
   });
 });
