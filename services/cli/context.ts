@@ -78,6 +78,16 @@ export async function withClient<T>(
   }
 }
 
+/** The value of a limit after a flag: the present one if the flag is not given, and undefined for `none`. */
+export function limitAfter(
+  flag: string | undefined,
+  parse: (given: string) => number,
+): (present: number | undefined) => number | undefined {
+  if (flag === undefined) return (present) => present;
+  const limit = flag === 'none' ? undefined : parse(flag);
+  return () => limit;
+}
+
 /** A whole number of a flag. Throws UsageError with the flag and the limits. */
 export function parseNumber(given: string, name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number {
   const value = /^-?\d{1,16}$/.test(given) ? Number(given) : NaN;

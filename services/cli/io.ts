@@ -120,6 +120,17 @@ export async function requireYes(io: Pick<Io, 'input' | 'err'>): Promise<void> {
     throw new SynodError('CANCELLED', 'the answer was not yes; scripts give --yes');
 }
 
+/** At a terminal, shows what is about to be deleted, and rejects unless the answer is yes. Scripts are not asked. */
+export async function confirmDeletion(
+  io: Io,
+  yes: boolean | undefined,
+  describe: () => Promise<string>,
+): Promise<void> {
+  if (yes === true || io.piped) return;
+  io.err(await describe());
+  await requireYes(io);
+}
+
 /** Reads a line at the terminal without showing it. Rejects after Ctrl-C or Ctrl-D. */
 async function askSecret(prompt: string, signal: AbortSignal): Promise<string> {
   // Without an output, nothing is echoed. The terminal stops echoing before the prompt invites anybody to type.

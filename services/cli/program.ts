@@ -238,15 +238,18 @@ function retentionCommands(log: Command, add: Add, cluster: Cluster): void {
     ]),
   )
     .option('--below <slot>', 'the first slot that stays')
+    .option('--yes', 'do not ask for confirmation at a terminal')
     .action(cluster(([name = ''], options, context) => trimLog(name, options, context)));
   clusterOptions(
-    add(log, 'keep <log>', 'Keep only the latest entries of a log from now on; without limits, everything.', [
-      'synodctl log keep orders --slots 1000000 --bytes 1GiB',
-      'synodctl log keep orders',
-    ]),
+    add(
+      log,
+      'keep <log>',
+      'Keep only the latest entries of a log from now on. A limit that is not named stays; none lifts one.',
+      ['synodctl log keep orders --slots 1000000 --bytes 1GiB', 'synodctl log keep orders --slots none'],
+    ),
   )
-    .option('--slots <n>', 'so many slots, and up to 255 older ones, which learners need')
-    .option('--bytes <size>', 'at most about so many bytes on disk, such as 512MiB')
+    .option('--slots <n>', 'keep the latest n slots (up to 255 more may remain), or none')
+    .option('--bytes <size>', 'keep about this many bytes on disk, such as 512MiB, or none')
     .action(cluster(([name = ''], options, context) => keepOfLog(name, options, context)));
   clusterOptions(
     add(log, 'end <log>', 'Remove a whole log for good. No log can have its name again.', [
@@ -254,6 +257,7 @@ function retentionCommands(log: Command, add: Add, cluster: Cluster): void {
     ]),
   )
     .option('--empty', 'also if it has no values, or acceptors cannot inherit it')
+    .option('--yes', 'do not ask for confirmation at a terminal')
     .action(cluster(([name = ''], options, context) => endLog(name, options, context)));
   clusterOptions(add(log, 'kept', 'Show the limits that were set for logs.', ['synodctl log kept'])).action(
     cluster((_args, _options, context) => showRetention(context)),
@@ -314,8 +318,8 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     add(
       store,
       'set <name>',
-      'Replace all limits of a store. Those not given go back to the settings of the learners.',
-      ['synodctl store set orders --quota 4GiB'],
+      'Change limits of a store. Those that are not named stay; none lifts one, so that the setting of the learners applies.',
+      ['synodctl store set orders --quota 4GiB', 'synodctl store set orders --keep-revisions none'],
     ),
   ).action(cluster(([name = ''], options, context) => setStore(name, options, context)));
   clusterOptions(
@@ -323,7 +327,9 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
   ).action(cluster((_args, _options, context) => listStores(context)));
   clusterOptions(
     add(store, 'delete <name>', 'Delete a store with all its keys, for good.', ['synodctl store delete tests']),
-  ).action(cluster(([name = ''], _options, context) => deleteStore(name, context)));
+  )
+    .option('--yes', 'do not ask for confirmation at a terminal')
+    .action(cluster(([name = ''], options, context) => deleteStore(name, options, context)));
 }
 
 function machineCommands(program: Command, add: Add, cluster: Cluster): void {

@@ -13,7 +13,7 @@ import { decodeJson, encodeJson } from '../machine/json.ts';
 import { STORES_LOG } from '../machine/machines.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
 import { DEFAULT_STORE } from '../machine/stores.ts';
-import type { StoresList } from '../machine/stores.ts';
+import type { StoreEntry, StoresList } from '../machine/stores.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import { isoTime, pointsOf } from './catalog.ts';
@@ -42,18 +42,28 @@ export interface StoreQuestion extends Work {
 const NOTHING = new Uint8Array(0);
 
 /**
- * Replays the store into a scratch folder, and lends it to `use`. Rejects with OUT_OF_RANGE if the backup does not have
- * the point, with NOT_FOUND if it does not have the store, and with DATA_LOSS or NOT_FOUND for a file.
+ * Replays the store into a scratch folder, and lends it to `use`, with its entry in the list of stores at that point.
+ * Rejects with OUT_OF_RANGE if the backup does not have the point,
+ * with NOT_FOUND if it does not have the store, and with DATA_LOSS or NOT_FOUND for a file.
  */
 export async function withStoreAt<T>(
   catalog: Catalog,
   question: StoreQuestion,
-  use: (store: StoreAt, log: string) => Promise<T>,
+  use: (store: StoreAt, log: string, entry: StoreEntry | undefined) => Promise<T>,
 ): Promise<T> {
   const { point } = question;
   const log = await logOfStore(catalog, question);
-  const how = { ...question, ...(await wayTo(catalog, point, log)), wants: (each: string) => each === log };
-  return rebuild(catalog, how, ({ store, point: { time } }) => use({ ...storeIn(store, log), time }, log));
+  const isListed = log !== storeLog(DEFAULT_STORE.number);
+  const wants = (each: string): boolean => each === log || (isListed && each === STORES_LOG);
+  const how = { ...question, ...(await wayTo(catalog, point, log)), wants };
+  return rebuild(catalog, how, ({ store, point: { time } }) => {
+    const entry = storesIn(store).find(({ number }) => storeLog(number) === log);
+    return use({ ...storeIn(store, log), time }, log, entry);
+  });
+}
+
+function storesIn(replica: Replica): readonly StoreEntry[] {
+  return (decodeJson(replica.ask(STORES_LOG, encodeJson({}))) as StoresList).stores;
 }
 
 /** What `rebuild` needs for a point. `log`: of the store whose revision it may be. */
@@ -72,7 +82,7 @@ export async function logOfStore(catalog: Catalog, question: StoreQuestion): Pro
   const route = await routeTo(catalog, isRevision ? (last ?? 'newest') : point, STORES_LOG);
   const how = { ...question, onProgress: undefined, route, wants: (log: string) => log === STORES_LOG };
   return rebuild(catalog, how, ({ store, point: { time } }) => {
-    const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
+    const stores = storesIn(store);
     const found = stores.find(({ name, number }) => name === given || String(number) === given);
     if (found !== undefined) return storeLog(found.number);
     const names = [DEFAULT_STORE, ...stores].map(({ name }) => name).join(', ');

@@ -37,7 +37,7 @@ import { STORE_LOG_PREFIX } from './stores.ts';
 export type RetentionCommand = Seen &
   (
     | { readonly trim: string; readonly below: number }
-    | { readonly keep: string; readonly slots?: number; readonly bytes?: number }
+    | { readonly keep: string; readonly slots?: number | undefined; readonly bytes?: number | undefined }
     | { readonly end: string; readonly empty?: true }
   );
 

@@ -35,10 +35,10 @@ export const KEEP_MS_MAX = 365 * 24 * 3_600_000;
 /** What a store may have, where that is not for the settings of the learners to say. */
 export interface StoreLimits {
   /** Bytes of keys and values. */
-  readonly quota?: number;
+  readonly quota?: number | undefined;
   /** How long earlier revisions can be read. Milliseconds. */
-  readonly keepMs?: number;
-  readonly keepRevisions?: number;
+  readonly keepMs?: number | undefined;
+  readonly keepRevisions?: number | undefined;
 }
 
 export interface StoreEntry extends StoreLimits {

@@ -9,7 +9,7 @@ import type { StoreAt, StoreQuestion } from '../../../shared/backup/store-at.ts'
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry, StoresResult } from '../../../shared/machine/stores.ts';
+import type { StoreEntry, StoreLimits, StoresResult } from '../../../shared/machine/stores.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
 import { executeAsSeen } from '../commands/machine.ts';
 import { copyOptionsOf, report } from '../commands/migrate.ts';
@@ -34,9 +34,9 @@ export async function restoreAsStore(
   const context = await contextOf(options, io);
   // Before the replay, which may take minutes: a wrong address shows at once.
   await withClient(context, ['learner'], (client) => listedBy(client));
-  return withStoreAt(catalog, question, async (found, log) => {
+  return withStoreAt(catalog, question, async (found, log, entry) => {
     const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
-    const endpoint = (await urlsOf(options.name, context)).join(',');
+    const endpoint = (await urlsOf(options.name, entry ?? {}, context)).join(',');
     const [time, { revision }] = [isoTime(found.time), found];
     io.out(
       context.json
@@ -57,14 +57,16 @@ function* recordsOf(found: StoreAt, reached: number): Generator<Recorded> {
     yield record.$case === 'origin' ? { ...record, value: { ...record.value, revision: BigInt(reached) } } : record;
 }
 
-/** Creates the store if there is none of that name. */
-async function urlsOf(name: string, context: Context): Promise<string[]> {
+/** If there is no store of that name, it is created with the limits of the source. One that exists keeps its own. */
+async function urlsOf(name: string, source: StoreLimits, context: Context): Promise<string[]> {
+  const { quota, keepMs, keepRevisions } = source;
+  const command = { create: name, quota, keepMs, keepRevisions };
   const { store, cluster } = await withClient(context, ['learner'], async (client) => {
     for (;;) {
       const listed = await listedBy(client);
       const known: StoreEntry | undefined = [DEFAULT_STORE, ...listed.stores].find((each) => each.name === name);
       if (known !== undefined) return { store: known, cluster: listed.cluster };
-      const answer = (await executeAsSeen(client, 'stores', { create: name }, context)) as StoresResult;
+      const answer = (await executeAsSeen(client, 'stores', () => command, context)) as StoresResult;
       if ('refused' in answer) throw new SynodError('FAILED_PRECONDITION', answer.refused);
     }
   });

@@ -43,15 +43,17 @@ export function executeBytes(machine: string, command: Uint8Array, context: Cont
 /**
  * Has a command applied that names the present state, so that it undoes nothing if it arrives late (`shared/machine/seen.ts`). Only the sender
  * can name it: a paused learner does not know how long a call has waited. Returns the result.
+ *
+ * `prepare` makes the command. It runs after the state is named, so the command is refused if what it read or showed has changed since.
  */
 export async function executeAsSeen(
   client: SynodClient,
   machine: string,
-  command: object,
+  prepare: () => object | Promise<object>,
   { io }: Context,
 ): Promise<unknown> {
   const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes: number };
-  const named = encodeJson({ ...command, seen: changes });
+  const named = encodeJson({ ...(await prepare()), seen: changes });
   const { result } = await changeBy(io, client, () => client.execute(machine, named));
   return decodeJson(result);
 }

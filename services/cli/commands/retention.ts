@@ -1,69 +1,124 @@
 /** `synodctl log trim`, `log keep` and `log end`: how much of a log the learners keep. */
 import { ClientError } from '../../../shared/client/index.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
 import { sizeText } from '../../../shared/process/config/values.ts';
 import type { Retention, RetentionCommand, RetentionList, RetentionResult } from '../../../shared/machine/retention.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
-import { OK, parseNumber, parseSize, withClient } from '../context.ts';
+import { limitAfter, OK, parseNumber, parseSize, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { names } from '../../../shared/ops/configuration/words.ts';
 import { askPlace } from '../../../shared/ops/gather.ts';
 import { untilInterrupted } from '../../../shared/ops/reach.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { showName } from '../../../shared/ops/text.ts';
-import { askBytes, executeAsSeen } from './machine.ts';
+import { countText, showName } from '../../../shared/ops/text.ts';
+import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import { confirmDeletion } from '../io.ts';
+import { executeAsSeen } from './machine.ts';
 
 export interface RetentionOptions {
   readonly below?: string;
   readonly slots?: string;
   readonly bytes?: string;
   readonly empty?: boolean;
+  readonly yes?: boolean;
 }
 
 const MACHINE = 'retention';
-/** The command has taken effect, so an unreachable learner must not hold up its end for long. Milliseconds. */
+/** How long a learner may take to report on a log: one that is unreachable must not hold up the command. Milliseconds. */
 const BRIEF_MS = 2_000;
 
-export async function trimLog(log: string, { below }: RetentionOptions, context: Context): Promise<number> {
-  if (below === undefined) throw new UsageError('--below SLOT is needed: the slots below it are dropped for good');
-  return change({ trim: log, below: parseNumber(below, '--below', 1) }, log, context);
+export async function trimLog(log: string, options: RetentionOptions, context: Context): Promise<number> {
+  if (options.below === undefined)
+    throw new UsageError('--below SLOT is needed: the slots below it are dropped for good');
+  const below = parseNumber(options.below, '--below', 1);
+  const prepare = async (): Promise<RetentionCommand> => {
+    const loss = `The slots below ${below} will be deleted for good.`;
+    await confirmDeletion(context.io, options.yes, async () => `${await describeSlots(log, context)} ${loss}`);
+    return { trim: log, below };
+  };
+  const kept = await change(log, prepare, context);
+  if (kept.below > below) context.io.err(`Nothing has changed: the log was trimmed below slot ${kept.below} already.`);
+  return OK;
 }
 
 export async function keepOfLog(log: string, options: RetentionOptions, context: Context): Promise<number> {
-  const slots = options.slots === undefined ? {} : { slots: parseNumber(options.slots, '--slots', 1) };
-  const bytes = options.bytes === undefined ? {} : { bytes: parseSize(options.bytes, '--bytes') };
-  return change({ keep: log, ...slots, ...bytes }, log, context);
+  if ((options.slots ?? options.bytes) === undefined)
+    throw new UsageError('name a limit: --slots or --bytes. To keep everything, give --slots none --bytes none');
+  const slots = limitAfter(options.slots, (given) => parseNumber(given, '--slots', 1));
+  const bytes = limitAfter(options.bytes, (given) => parseSize(given, '--bytes'));
+  // The state machine replaces both limits, so the command repeats the one that is to stay.
+  const prepare = async (client: SynodClient): Promise<RetentionCommand> => {
+    const present = await findLimits(client, log);
+    return { keep: log, slots: slots(present?.slots), bytes: bytes(present?.bytes) };
+  };
+  await change(log, prepare, context);
+  return OK;
 }
 
-export async function endLog(log: string, { empty }: RetentionOptions, context: Context): Promise<number> {
-  return change({ end: log, ...(empty === true ? { empty } : {}) }, log, context);
+export async function endLog(log: string, { empty, yes }: RetentionOptions, context: Context): Promise<number> {
+  const prepare = async (): Promise<RetentionCommand> => {
+    const loss = 'It will be deleted for good, and no log can have its name again.';
+    await confirmDeletion(context.io, yes, async () => `${await describeSlots(log, context)} ${loss}`);
+    return { end: log, ...(empty === true ? { empty } : {}) };
+  };
+  await change(log, prepare, context, true);
+  return OK;
 }
 
-export async function showRetention(context: Context): Promise<number> {
-  for (let after: string | undefined; ;) {
-    const question = encodeJson({ after });
-    const { logs, more, ended } = decodeJson(await askBytes(MACHINE, question, context)) as RetentionList;
-    for (const { log, ...kept } of logs) print(log, kept, context);
-    after = logs.at(-1)?.log;
-    if (more) continue;
-    if (ended > 0 && !context.json) context.io.out(`${ended} ${ended === 1 ? 'log was' : 'logs were'} ended`);
+export function showRetention(context: Context): Promise<number> {
+  return withClient(context, ['learner'], async (client) => {
+    for await (const { logs, more, ended } of pagesOfLimits(client)) {
+      for (const { log, ...kept } of logs) print(log, kept, context);
+      if (!more && ended > 0 && !context.json)
+        context.io.out(`${ended} ${ended === 1 ? 'log was' : 'logs were'} ended`);
+    }
     return OK;
+  });
+}
+
+async function findLimits(client: SynodClient, log: string): Promise<Retention | undefined> {
+  for await (const { logs } of pagesOfLimits(client)) {
+    const found = logs.find((each) => each.log === log);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+async function* pagesOfLimits(client: SynodClient): AsyncGenerator<RetentionList, void, undefined> {
+  for (let after: string | undefined; ;) {
+    const page = decodeJson(await client.ask(MACHINE, encodeJson({ after }))) as RetentionList;
+    yield page;
+    if (!page.more) return;
+    after = page.logs.at(-1)?.log;
   }
 }
 
-async function change(command: RetentionCommand, log: string, context: Context): Promise<number> {
+async function describeSlots(log: string, context: Context): Promise<string> {
+  const copies = await askAboutLog(log, context);
+  if (copies.length === 0) return `No learner reports the size of log ${showName(log)}.`;
+  const first = Math.min(...copies.map((copy) => copy.first));
+  const end = Math.max(...copies.map((copy) => copy.applied));
+  return `Log ${showName(log)} holds ${countText(end - first, 'slot')}, from slot ${first} on.`;
+}
+
+/** Returns what is kept of the log afterwards. */
+async function change(
+  log: string,
+  prepare: (client: SynodClient) => Promise<RetentionCommand>,
+  context: Context,
+  isEnding = false,
+): Promise<Retention> {
   const result = (await withClient(context, ['learner'], (client) =>
-    executeAsSeen(client, MACHINE, command, context),
+    executeAsSeen(client, MACHINE, () => prepare(client), context),
   )) as RetentionResult;
   if (result.refused !== undefined) throw new ClientError('FAILED_PRECONDITION', result.refused, 'none');
-  if (result.ended === true && !('end' in command))
+  if (result.ended === true && !isEnding)
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
   print(log, result, context);
-  if ('trim' in command && result.below > command.below)
-    context.io.err(`Nothing has changed: the log was trimmed below slot ${result.below} already.`);
   await untilInterrupted(warnOfStops(log, result, context), context.io.signal);
-  return OK;
+  return result;
 }
 
 /** Limits are chosen in a log of their own, so they are acknowledged also where a stopped log keeps them from taking effect. */
@@ -72,7 +127,7 @@ async function warnOfStops(log: string, { below, slots, bytes, ended }: Retentio
   // Ending works even if the log itself is stopped.
   const needed = ended === true ? [RETENTION_LOG] : [log, RETENTION_LOG];
   const warn = async (each: string): Promise<void> => {
-    const learners = await stoppedAt(each, context);
+    const learners = (await askAboutLog(each, context)).flatMap(({ id, stopped }) => (stopped === '' ? [] : id));
     if (learners.length === 0) return;
     context.io.err(
       `Warning: log ${showName(each)} is stopped at ${names(learners, 'learner')}, so the entries of ${showName(log)} may stay there until it goes on. See synodctl status`,
@@ -81,14 +136,14 @@ async function warnOfStops(log: string, { below, slots, bytes, ended }: Retentio
   await Promise.all(needed.map(warn));
 }
 
-/** The learners that say that a log is stopped. */
-async function stoppedAt(log: string, context: Context): Promise<number[]> {
+/** What each learner that has the log reports of it, with the learner's id. */
+async function askAboutLog(log: string, context: Context): Promise<(LearnerLog & { readonly id: number })[]> {
   const brief = { ...context, timeoutMs: Math.min(context.timeoutMs, BRIEF_MS) };
   const members = await Promise.all(
     context.endpoints.of('learner').map((place) => askPlace(place, { log, all: true, logsMax: 1 }, brief)),
   );
   return members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'learner' && said.logs.some(({ stopped }) => stopped !== '') ? id : [],
+    typeof said !== 'string' && said.role === 'learner' ? said.logs.map((each) => ({ ...each, id })) : [],
   );
 }
 

@@ -1,15 +1,18 @@
 /** `synodctl store`: the stores for clients of etcd. */
 import { ClientError } from '../../../shared/client/index.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
 import { DEFAULT_STORE, KEEP_MS_MAX, PORT_STEP } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../../../shared/machine/stores.ts';
 import { durationText, sizeText } from '../../../shared/process/config/values.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { OK, parseDuration, parseNumber, parseSize, withClient } from '../context.ts';
+import { limitAfter, OK, parseDuration, parseNumber, parseSize, withClient } from '../context.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
 import type { Learner } from '../../../shared/ops/store/served.ts';
 import type { Context } from '../context.ts';
 import { table } from '../../../shared/ops/table.ts';
-import { countText } from '../../../shared/ops/text.ts';
+import { bytesText, countText } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { confirmDeletion } from '../io.ts';
 import { executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {
@@ -17,6 +20,7 @@ export interface StoreOptions {
   readonly keepTime?: string;
   readonly keepRevisions?: string;
   readonly portOffset?: string;
+  readonly yes?: boolean;
 }
 
 const MACHINE = 'stores';
@@ -24,15 +28,43 @@ const MACHINE = 'stores';
 export function createStore(name: string, options: StoreOptions, context: Context): Promise<number> {
   const { portOffset } = options;
   const port = portOffset === undefined ? {} : { port: parseNumber(portOffset, '--port-offset', PORT_STEP) };
-  return change({ create: name, ...port, ...limitsOf(options) }, context);
+  const limits = parseLimits(options)({});
+  return change('create', () => ({ create: name, ...port, ...limits }), context);
 }
 
 export function setStore(name: string, options: StoreOptions, context: Context): Promise<number> {
-  return change({ set: name, ...limitsOf(options) }, context);
+  if ((options.quota ?? options.keepTime ?? options.keepRevisions) === undefined)
+    throw new UsageError('name a limit: --quota, --keep-time or --keep-revisions. The value none lifts it');
+  const applyTo = parseLimits(options);
+  // The state machine replaces all limits, so the command repeats those that are to stay.
+  const prepare = async (client: SynodClient): Promise<StoresCommand> => {
+    const { stores } = await listedBy(client);
+    return { set: name, ...applyTo(stores.find((each) => each.name === name) ?? {}) };
+  };
+  return change('set', prepare, context);
 }
 
-export async function deleteStore(name: string, context: Context): Promise<number> {
-  return change({ delete: name }, context);
+export function deleteStore(name: string, { yes }: StoreOptions, context: Context): Promise<number> {
+  const prepare = async (client: SynodClient): Promise<StoresCommand> => {
+    const { stores, cluster } = await listedBy(client);
+    const store = stores.find((each) => each.name === name);
+    // The state machine refuses any other name, and says why.
+    if (store !== undefined) await confirmDeletion(context.io, yes, () => describeLoss(store, cluster, context));
+    return { delete: name };
+  };
+  return change('delete', prepare, context);
+}
+
+async function describeLoss({ name, number }: StoreEntry, cluster: string, context: Context): Promise<string> {
+  const learners = await askLearners(context, cluster, context.io.signal);
+  const sizes = learners
+    .flatMap(({ stores, isOther }) => (isOther === true ? [] : stores))
+    .flatMap((store) => (store.number === number ? (store.bytes ?? []) : []));
+  const size =
+    sizes.length === 0
+      ? `No learner reports the size of store ${name}`
+      : `Store ${name} holds ${bytesText(Math.max(...sizes))} of keys and values, with their history`;
+  return `${size}. All its keys, leases and users will be deleted for good.`;
 }
 
 export async function listStores(context: Context): Promise<number> {
@@ -50,27 +82,31 @@ export async function listStores(context: Context): Promise<number> {
   return OK;
 }
 
-async function change(command: StoresCommand, context: Context): Promise<number> {
+async function change(
+  kind: 'create' | 'set' | 'delete',
+  prepare: (client: SynodClient) => StoresCommand | Promise<StoresCommand>,
+  context: Context,
+): Promise<number> {
   const { answer, cluster } = await withClient(context, ['learner'], async (client) => ({
-    answer: (await executeAsSeen(client, MACHINE, command, context)) as StoresResult,
+    answer: (await executeAsSeen(client, MACHINE, () => prepare(client), context)) as StoresResult,
     cluster: client.cluster,
   }));
   // A creation is also late if another store was deleted meanwhile. It is safe to try again, since it destroys nothing.
-  if ('late' in answer && 'create' in command) return change(command, context);
+  if ('late' in answer && kind === 'create') return change(kind, prepare, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
-  const isPlaceShown = 'create' in command || ('set' in command && context.json);
+  const isPlaceShown = kind === 'create' || (kind === 'set' && context.json);
   const learners = isPlaceShown
-    ? await askLearners(context, cluster, context.io.signal, 'create' in command ? store : undefined)
+    ? await askLearners(context, cluster, context.io.signal, kind === 'create' ? store : undefined)
     : [];
   // After Ctrl-C the outcome is known, but not all learners have said where they serve the store.
   const isCutShort = context.io.signal.aborted;
   if (context.json) context.io.out(JSON.stringify(plain(store, isCutShort ? undefined : learners)));
-  else if ('delete' in command)
+  else if (kind === 'delete')
     context.io.out(
       `store ${store.name} is deleted; learners remove its keys when they end its log. Its port is used again only by store create --port-offset ${store.port}`,
     );
-  else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
+  else if (kind === 'set') context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
   else if (isCutShort) context.io.out(`store ${store.name} is created; synodctl store list shows its addresses`);
   else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
   return OK;
@@ -109,10 +145,14 @@ function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {
   return limits.join(', ') || 'as set at the learners';
 }
 
-function limitsOf({ quota, keepTime, keepRevisions }: StoreOptions): StoreLimits {
-  return {
-    ...(quota === undefined ? {} : { quota: parseSize(quota, '--quota', 1024 * 1024) }),
-    ...(keepTime === undefined ? {} : { keepMs: parseDuration(keepTime, '--keep-time', 1_000, KEEP_MS_MAX) }),
-    ...(keepRevisions === undefined ? {} : { keepRevisions: parseNumber(keepRevisions, '--keep-revisions', 1) }),
-  };
+/** Returns a function that applies the flags to a store's present limits. Throws UsageError. */
+function parseLimits(options: StoreOptions): (present: StoreLimits) => StoreLimits {
+  const quota = limitAfter(options.quota, (given) => parseSize(given, '--quota', 1024 * 1024));
+  const time = limitAfter(options.keepTime, (given) => parseDuration(given, '--keep-time', 1_000, KEEP_MS_MAX));
+  const revisions = limitAfter(options.keepRevisions, (given) => parseNumber(given, '--keep-revisions', 1));
+  return (present) => ({
+    quota: quota(present.quota),
+    keepMs: time(present.keepMs),
+    keepRevisions: revisions(present.keepRevisions),
+  });
 }

@@ -52,7 +52,7 @@ async function synodctl(
   kept: object = { below: 5 },
   signal = new AbortController().signal,
 ) {
-  jest.spyOn(SynodClient.prototype, 'ask').mockResolvedValue(encodeJson({}));
+  jest.spyOn(SynodClient.prototype, 'ask').mockResolvedValue(encodeJson({ logs: [], stores: [] }));
   jest.spyOn(SynodClient.prototype, 'execute').mockResolvedValue({ result: encodeJson(kept) } as never);
   const [out, err]: [string[], string[]] = [[], []];
   const io = {
@@ -60,6 +60,7 @@ async function synodctl(
     err: (text: string) => err.push(text),
     env: { SYNOD_ENDPOINTS: learners.map((address) => `learner=${address}`).join(',') },
     signal,
+    piped: true,
   };
   return { code: await run([...line.split(' '), '--timeout', '60'], io as unknown as Io), lines: out.length, out, err };
 }
@@ -96,7 +97,7 @@ test.each(['log trim x --below 5', 'log end x'])(
 test('a stopped log is ended, and its limits are lifted, without a warning', async () => {
   const learners = [await learner('x')];
   expect((await synodctl('log end x', learners, { below: 0, ended: true })).err).toEqual([]);
-  expect((await synodctl('log keep x', learners, { below: 0 })).err).toEqual([]);
+  expect((await synodctl('log keep x --slots none', learners, { below: 0 })).err).toEqual([]);
 });
 
 test('a trim below an earlier one says that nothing has changed', async () => {

@@ -82,6 +82,7 @@ export class Stores {
     return [...this.#servers].map(([log, { entry, node, url = '' }]) => ({
       number: entry.number,
       name: entry.name,
+      bytes: node.known?.bytes,
       url,
       failure: this.#failed.get(log) ?? '',
       isFull: (node.known?.full ?? 0) > 0,

@@ -209,6 +209,8 @@ export interface StoreAddress {
   /** Whether it has the alarm NOSPACE, so that it refuses all that would make it grow. */
   isFull: boolean;
   name: string;
+  /** The bytes of its keys and values, with their history. Absent while this learner has not loaded the store. */
+  bytes?: number | undefined;
 }
 
 export interface RememberedAcceptor {
@@ -1614,7 +1616,7 @@ export const ReportBackupResponse: MessageFns<ReportBackupResponse> = {
 };
 
 function createBaseStoreAddress(): StoreAddress {
-  return { number: 0, url: "", failure: "", isFull: false, name: "" };
+  return { number: 0, url: "", failure: "", isFull: false, name: "", bytes: undefined };
 }
 
 export const StoreAddress: MessageFns<StoreAddress> = {
@@ -1633,6 +1635,9 @@ export const StoreAddress: MessageFns<StoreAddress> = {
     }
     if (message.name !== "") {
       writer.uint32(42).string(message.name);
+    }
+    if (message.bytes !== undefined) {
+      writer.uint32(48).uint64(message.bytes);
     }
     return writer;
   },
@@ -1688,6 +1693,14 @@ export const StoreAddress: MessageFns<StoreAddress> = {
             }
 
             message.name = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
             continue;
           }
         }
