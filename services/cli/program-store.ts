@@ -280,7 +280,7 @@ function holdCommands(kv: Command, add: Add, store: Store): void {
     add(
       kv,
       'lock <name> [command...]',
-      'Run a command while this process alone holds a lock; without one, hold it until Ctrl-C. The exit code is that of the command. If the lock cannot be kept, the processes of the command get SIGTERM, and SIGKILL when it ends; where standard input is a terminal, only the command itself does. Every key that begins with NAME/ counts as a holder, so keep other keys out of there.',
+      'Run a command while this process alone holds a lock; without one, hold it until Ctrl-C. The exit code is that of the command, which finds its fencing token in SYNOD_LOCK_TOKEN. If the lock cannot be kept, the processes of the command get SIGTERM, and SIGKILL when it ends; where standard input is a terminal, only the command itself does. Every key that begins with NAME/ counts as a holder, so keep other keys out of there.',
       ['synodctl kv lock nightly -- ./backup.sh --full', 'synodctl kv lock nightly --timeout 10 -- ./backup.sh'],
     ),
   )

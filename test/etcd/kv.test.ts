@@ -12,6 +12,8 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import type { Io } from '../../services/cli/io.ts';
 import { runCommand } from '../../services/cli/store/command.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { StoreClient } from '../../shared/client/store/client.ts';
+import { lockOf } from '../../shared/client/store/holding.ts';
 import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
@@ -286,6 +288,26 @@ describe('what is held', () => {
     const theirs = store.node.head.revision;
     await kv('lease', 'revoke', lease);
     expect((JSON.parse((await waiting).out[0] ?? '') as { revision: number }).revision).toBeGreaterThan(theirs);
+  });
+
+  test('the token of a command lies between those of the clients that hold the lock before and after it', async () => {
+    const client = new StoreClient({ addresses: [store.address], tls: undefined, user: undefined, timeoutMs: 120_000 });
+    const queued = (count: number): Promise<Result> =>
+      kv('watch', 'l/', '--prefix', '--rev', '2', '--limit', String(count));
+    const file = join(folder, 'token');
+    try {
+      const first = await lockOf(client, 'l', { ttlMs: 600_000 });
+      const command = kv('lock', 'l', '--ttl', '600', '--', 'sh', '-c', 'echo "$SYNOD_LOCK_TOKEN" > "$0"', file);
+      await queued(2);
+      // This one joins the queue before the command's turn comes, so its token is below the command's ETCD_LOCK_REV.
+      const last = lockOf(client, 'l', { ttlMs: 600_000 });
+      await queued(3);
+      await first.release();
+      expect(await command).toMatchObject({ code: 0 });
+      expect([first.token, Number(readFileSync(file, 'utf8')), (await last).token]).toEqual([2, 3, 4]);
+    } finally {
+      await client.end();
+    }
   });
 
   test('a lock that is lost under its command is named, and so is the end of the command', async () => {

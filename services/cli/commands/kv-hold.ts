@@ -46,17 +46,22 @@ export async function lock(
     what: `the lock ${name}`,
     why: `somebody else holds the lock ${name}`,
   };
-  return holding(wish, options, context, async ({ lease: held, key, revision }) => {
+  return holding(wish, options, context, async ({ lease: held, key, token, revision }) => {
     const [program, ...args] = command;
     if (program !== undefined) {
-      // As etcdctl sets them, so that one resource can fence the commands of both.
-      const env = { ...io.env, ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
+      // SYNOD_LOCK_TOKEN can be compared with the tokens of the TypeScript client, and ETCD_LOCK_REV with those of etcdctl.
+      const tokens = { SYNOD_LOCK_TOKEN: String(token), ETCD_LOCK_REV: String(revision) };
+      const env = { ...io.env, ...tokens, ETCD_LOCK_KEY: showBytes(key) };
       const code = await runCommand(program, args, { ...io, env }, held);
       if (!held.isLost) return code;
       const after = `Its command ended with code ${code}, and may not have finished its work`;
       throw new LostError(`${lostText(wish.what, held)}. ${after}`);
     }
-    io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showKey(key)}, until Ctrl-C`);
+    io.out(
+      json
+        ? JSON.stringify({ ...jsonKey(key), token, revision })
+        : `${name} is locked by ${showKey(key)}, until Ctrl-C`,
+    );
     return untilEnd(wish.what, held, io);
   });
 }
