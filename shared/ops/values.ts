@@ -12,6 +12,9 @@ const LF = 0x0a;
 const CR = 0x0d;
 /** Bytes of a line that is not at its end yet: the base64 of the largest value fits. */
 const LINE_BYTES_MAX = 8 * 1024 * 1024;
+/** Such a character may end a line or belong to a value, and a wrong guess cannot be taken out of a log again. */
+const BARE_CR =
+  'has a carriage return (CR) without a line feed (LF): end lines with LF or CR LF, or give values that contain CR in base64 (--base64)';
 
 /** The text of bytes that are UTF-8, otherwise undefined. */
 export function textOf(value: Uint8Array): string | undefined {
@@ -82,12 +85,13 @@ type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;
 
 /**
  * The lines of a text as they come, in UTF-8, without byte-order marks and without the empty lines at its end. Throws
- * UsageError for a line that is no text, or longer than any value.
+ * UsageError for a line that is no text, has a carriage return inside, or is longer than any value.
  */
 export async function* linesOf(input: Chunks, name = 'standard input'): AsyncGenerator<Uint8Array, void, undefined> {
   let [read, given] = [0, 0];
   for await (const line of rawLinesOf(input)) {
     const text = textAt(line, `line ${++read} of ${name}`);
+    if (text.includes('\r')) throw new UsageError(`line ${read} of ${name} ${BARE_CR}`);
     if (text === '') continue;
     while (++given < read) yield new Uint8Array(0);
     yield Buffer.from(text);
@@ -100,7 +104,10 @@ async function* rawLinesOf(input: Chunks): AsyncGenerator<Uint8Array, void, unde
   let pieces: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of input) {
-    if (bytes > LINE_BYTES_MAX) throw new UsageError(`a line is longer than ${LINE_BYTES_MAX} bytes`);
+    if (bytes > LINE_BYTES_MAX) {
+      const hasCr = pieces.some((piece) => piece.includes(CR));
+      throw new UsageError(`a line ${hasCr ? BARE_CR : `is longer than ${LINE_BYTES_MAX} bytes`}`);
+    }
     pieces.push(Buffer.from(chunk));
     bytes += chunk.length;
     if (!(pieces.at(-1)?.includes(LF) ?? false)) continue;

@@ -195,6 +195,17 @@ describe('propose', () => {
     expect(log.texts()).toEqual([]);
   });
 
+  test.each([
+    ['alone', 'a\rb\r'],
+    ['and a final LF', 'a\rb\r\n'],
+    ['beyond the size of any value', 'a\r'.repeat(5_000_000)],
+  ])('lines that end in CR %s are refused, with the cause', async (_, given) => {
+    const fromFile = await synodctl(['propose', '--file', fileOf(given)]);
+    const fromInput = await synodctl(['propose'], { piped: true, input: lines(given.slice(0, -1), given.slice(-1)) });
+    const err = [expect.stringContaining('carriage return (CR) without a line feed')];
+    expect([fromFile, fromInput, log.texts()]).toMatchObject([{ code: 2, err }, { code: 1, err }, []]);
+  });
+
   test('bytes that are no text are given in base64', async () => {
     expect((await synodctl(['propose', '--base64', '--file', fileOf('\uFEFFY2Fm6Q==\r\n')])).code).toBe(0);
     expect(log.values.map((value) => Buffer.from(value).toString('latin1'))).toEqual(['caf\xe9']);
