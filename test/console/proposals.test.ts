@@ -132,6 +132,40 @@ test('a revision in Store leads to its promises, votes and syncs, or to why they
   await page.getByText('The way of revision 1 is not known').waitFor();
 });
 
+test('a key with backslashes is created, shown and found as it is typed, and bytes need their own mode', async () => {
+  const typed = String.raw`unc/\\srv\x64\tools`;
+  const create = async (name: string, isBytes: boolean): Promise<string | null> => {
+    await page.goto(`${served.url}#/store?new=key`);
+    await page.getByRole('textbox', { name: 'Key', exact: true }).fill(name);
+    await page.getByRole('region', { name: 'New key' }).getByLabel('Bytes').setChecked(isBytes);
+    await page.getByLabel('New value').fill('value');
+    await page.getByRole('button', { name: 'Review and save' }).click();
+    const confirmed = await page.getByRole('dialog').locator('.store-name').textContent();
+    await page.getByRole('button', { name: 'Save', exact: true }).click();
+    await page.getByRole('heading', { name, exact: true }).waitFor();
+    return confirmed;
+  };
+  expect(await create(typed, false)).toBe(typed);
+  expect((await client.store.get(typed))?.text).toBe('value');
+  expect(await page.locator('.store-invisible').count()).toBe(0);
+  await create(String.raw`unc/\xff`, true);
+  expect((await client.store.get(Buffer.from('unc/\xff', 'latin1')))?.text).toBe('value');
+  expect(await page.locator('.store-key h2 .store-invisible').allTextContents()).toEqual([String.raw`\xff`]);
+  expect(await barriersOf(page)).toEqual([]);
+
+  await page.getByLabel('How to search').selectOption('part');
+  await page.getByLabel('Search in this folder').fill(String.raw`\x64`);
+  await page.getByText('1 match in').waitFor();
+  expect(await page.locator('.store-rows .store-name').allTextContents()).toEqual([typed.slice('unc/'.length)]);
+  await page.getByLabel('Search in this folder').fill(String.raw`\xff`);
+  await page.getByText('0 matches in').waitFor();
+  await page.getByLabel('Bytes').check();
+  await page.getByText('1 match in').waitFor();
+
+  await show(`find=${encodeURIComponent(String.raw`\\srv\x64`)}`);
+  await page.locator('.proposals-write').getByText(typed, { exact: true }).first().waitFor();
+});
+
 test('a value of a log shows as text and is found by its id, and a paused view has a link', async () => {
   const { id, slot } = await client.propose('orders', '<b>pear</b>');
   await show(`find=${formatProposalId(id)}`);

@@ -8,7 +8,7 @@ export interface Filter {
   readonly log?: string | undefined;
   /** `acceptor` or `acceptor-2`: only proposals in which it took part, and only its lanes. */
   readonly role?: string | undefined;
-  /** A part of a key, a revision, a slot, or the id of a proposal. `rev 17` is only a revision, and `#17` only a slot. */
+  /** A part of a key as literal text, a revision, a slot, or the id of a proposal. `rev 17` is only a revision, and `#17` only a slot. */
   readonly find?: string | undefined;
   readonly outcome?: Outcome | undefined;
   /** The slowest first, instead of the newest. */

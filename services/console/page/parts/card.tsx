@@ -8,7 +8,7 @@ import { Quote } from './quote.tsx';
 import { State } from './state.tsx';
 
 interface CardProps {
-  readonly title: string;
+  readonly title: ComponentChildren;
   /** One sentence on how to read it. */
   readonly hint?: string;
   /** Controls beside the title. */

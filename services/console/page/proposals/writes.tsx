@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import type { Row, Write } from '../../api/proposals.ts';
 import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
+import { KeyName } from '../store/key-name.tsx';
 import { count } from '../units.ts';
 
 type Listed = NonNullable<Row['writes']>;
@@ -15,7 +16,12 @@ function Change({
   readonly write: Write;
   readonly link?: string | undefined;
 }): VNode {
-  const name = <bdi class="mono">{isCut || deleted > 1 ? `${key}…` : key}</bdi>;
+  const name = (
+    <bdi class="mono">
+      <KeyName name={key} />
+      {(isCut || deleted > 1) && '…'}
+    </bdi>
+  );
   const many = deleted > 1 ? t(`${count(deleted)} keys, `, `${count(deleted)} 个键，`) : '';
   return (
     <span class="proposals-write">

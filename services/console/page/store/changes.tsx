@@ -1,11 +1,13 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
+import { plainTextOf } from '../../api/characters.ts';
 import type { Changes as Watched } from '../../api/store.ts';
 import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
 import { Card } from '../parts/card.tsx';
 import { useFeed } from '../requests.ts';
 import { count } from '../units.ts';
+import { KeyName } from './key-name.tsx';
 import { Answer, counted } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Stored } from './value.tsx';
@@ -65,10 +67,10 @@ export function Changes(): VNode {
                     <span class={`store-tag store-${type}`}>{types[type]}</span>
                     <a
                       class="mono"
-                      title={key}
+                      title={plainTextOf(key) ?? key}
                       href={linkIn(params, { key, rev: type === 'deleted' ? String(revision - 1) : undefined })}
                     >
-                      {key}
+                      <KeyName name={key} />
                     </a>
                     <span class="mono muted">
                       <Stored text={preview} />

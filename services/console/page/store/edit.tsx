@@ -10,6 +10,7 @@ import { State } from '../parts/state.tsx';
 import { request } from '../requests.ts';
 import { useEdit } from './drafts.ts';
 import type { Edit, Editing } from './drafts.ts';
+import { KeyName, useKeyField } from './key-name.tsx';
 import { guarded } from './parts.tsx';
 import { linkBeside, linkIn, usePlace } from './place.ts';
 import { Diff } from './value.tsx';
@@ -18,6 +19,7 @@ export function NewKey(): VNode {
   const place = usePlace();
   const editing = useEdit(place.store, '');
   const { edit = { key: place.folder, seen: 0, form: 'text', text: '', before: '' }, setEdit } = editing;
+  const name = useKeyField(edit.key, (key) => setEdit({ ...edit, key }));
   const field = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => field.current?.focus(), []);
   const close = (isSaved: boolean): void =>
@@ -31,10 +33,11 @@ export function NewKey(): VNode {
             ref={field}
             class="mono"
             spellcheck={false}
-            value={edit.key}
-            onInput={(event) => setEdit({ ...edit, key: event.currentTarget.value })}
+            value={name.text}
+            onInput={(event) => name.onText(event.currentTarget.value)}
           />
         </label>
+        {name.mode}
         <label>
           <input
             type="checkbox"
@@ -175,7 +178,9 @@ function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: 
           run={obstacle === undefined ? save : undefined}
           onClose={() => setIsAsked(false)}
         >
-          <code class="store-name">{key}</code>
+          <code class="store-name">
+            <KeyName name={key} />
+          </code>
           <Compared before={before} after={text} names={[t('stored', '已保存的值'), t('your draft', '你的草稿')]} />
           <p>{obstacle ?? condition}</p>
         </Confirm>

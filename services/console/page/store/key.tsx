@@ -12,6 +12,7 @@ import { count, size } from '../units.ts';
 import { useEdit } from './drafts.ts';
 import type { Edit } from './drafts.ts';
 import { Editor } from './edit.tsx';
+import { KeyName } from './key-name.tsx';
 import { Answer, guarded } from './parts.tsx';
 import { linkBeside, linkIn, revisionIn, usePlace } from './place.ts';
 import type { Place } from './place.ts';
@@ -48,7 +49,7 @@ export function KeyCard(): VNode {
     </>
   );
   return (
-    <Card title={key} tools={tools} class="store-key">
+    <Card title={<KeyName name={key} />} tools={tools} class="store-key">
       <Answer loaded={{ value: kept, failure }}>
         {(facts) =>
           edit !== undefined ? (
@@ -277,7 +278,9 @@ function Delete({ place: { store, key }, present, onClose }: Asking & { readonly
       run={() => guarded(request('store.delete', { store, key, seen }))}
       onClose={onClose}
     >
-      <code class="store-name">{key}</code>
+      <code class="store-name">
+        <KeyName name={key} />
+      </code>
       <p>
         {t(
           `It is deleted only if it is still at revision ${seen}. Its value can be restored until the store is compacted.`,
@@ -304,7 +307,7 @@ function Restore({ place, present, earlier, at, onClose }: Asking & Extract<Doin
       onClose={onClose}
     >
       <code ref={name} class="store-name">
-        {key}
+        <KeyName name={key} />
       </code>
       <Between from={present} to={earlier} />
       <p>

@@ -8,6 +8,7 @@ import { ActButton, Confirm } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { request, useFeed } from '../requests.ts';
 import { andMore, count, duration, minutes } from '../units.ts';
+import { KeyName } from './key-name.tsx';
 import { Answer, Pager, counted } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Stored } from './value.tsx';
@@ -101,7 +102,7 @@ function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly param
       {lease.keyCount === null && <span class="muted">{t('too many keys to list', '键太多，无法列出')}</span>}
       {lease.keys.map((key) => (
         <a key={key} class="mono store-name" href={linkIn(params, { key })}>
-          {key}
+          <KeyName name={key} />
         </a>
       ))}
       {more > 0 && <span class="muted">{andMore(more)}</span>}
@@ -158,7 +159,9 @@ function Queue({ line, params }: { readonly line: Line; readonly params: Params 
   return (
     <div class="store-line">
       <div class="row">
-        <h3 class="mono store-name">{name || '/'}</h3>
+        <h3 class="mono store-name">
+          <KeyName name={name || '/'} />
+        </h3>
         <span class="hint">
           {kinds[kind]} · {t(`${count(waiting)} waiting`, `${count(waiting)} 个在等待`)}
         </span>
@@ -168,7 +171,7 @@ function Queue({ line, params }: { readonly line: Line; readonly params: Params 
           <li key={key}>
             <span class={hasTurn ? 'store-tag store-turn' : 'store-tag'}>{hasTurn ? first : t('waits', '等待')}</span>
             <a class="mono store-name" href={linkIn(params, { key })}>
-              <Stored text={preview || key.slice(name.length + 1) || key} />
+              {preview === '' ? <KeyName name={key.slice(name.length + 1) || key} /> : <Stored text={preview} />}
             </a>
             <span class="hint">
               {t(`in line since rev. ${created}`, `自修订号 ${created} 起排队`)}

@@ -7,6 +7,7 @@ import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { useFeed } from '../requests.ts';
 import { count } from '../units.ts';
+import { KeyName, useKeyField } from './key-name.tsx';
 import { Answer, Pager, counted } from './parts.tsx';
 import { linkBeside, linkIn, usePlace } from './place.ts';
 import type { Place } from './place.ts';
@@ -53,7 +54,7 @@ function Path({ place: { folder, params } }: { readonly place: Place }): VNode {
       <a href={linkIn(params, {})}>{t('All keys', '所有键')}</a>
       {names.map((name, at) => (
         <a key={at} class="mono" href={linkIn(params, { in: names.slice(0, at + 1).join('') })}>
-          {name}
+          <KeyName name={name} />
         </a>
       ))}
     </nav>
@@ -62,6 +63,7 @@ function Path({ place: { folder, params } }: { readonly place: Place }): VNode {
 
 function Finder({ place: { folder, find, params, set } }: { readonly place: Place }): VNode {
   const [typed, setTyped] = useState<string>();
+  const field = useKeyField(typed ?? find, setTyped);
   useEffect(() => {
     if (typed === undefined) return undefined;
     const search = (): void => set({ in: folder, find: typed, from: undefined }, { replace: true });
@@ -87,9 +89,10 @@ function Finder({ place: { folder, find, params, set } }: { readonly place: Plac
         placeholder={t('Search in this folder', '在此目录中搜索')}
         spellcheck={false}
         maxLength={2_000}
-        value={typed ?? find}
-        onInput={(event) => setTyped(event.currentTarget.value)}
+        value={field.text}
+        onInput={(event) => field.onText(event.currentTarget.value)}
       />
+      {field.mode}
     </div>
   );
 }
@@ -147,7 +150,9 @@ function Rows({ rows, place }: { readonly rows: readonly KeyRow[]; readonly plac
             <svg viewBox="0 0 16 16" aria-hidden="true" class={revision === undefined ? 'store-folder' : undefined}>
               <path d={revision === undefined ? FOLDER : KEY} />
             </svg>
-            <span class="mono store-name">{name || key}</span>
+            <span class="mono store-name">
+              <KeyName name={name || key} />
+            </span>
             {revision !== undefined && (
               <span class="hint">
                 {t('rev. ', '修订号 ')}

@@ -21,7 +21,7 @@ import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/
 import type { Row } from '../../api/proposals.ts';
 import type { Text, Told } from '../../api/protocol.ts';
 import type { Setting } from '../route.ts';
-import { keyBytes, keyText } from '../store/bytes.ts';
+import { keyText } from '../store/bytes.ts';
 import { Stores, explained } from '../store/stores.ts';
 import type { Story } from './stories.ts';
 import { beforeQuote, placeOf, valueText } from './words.ts';
@@ -136,7 +136,7 @@ export class Names {
     try {
       const store = await untilInterrupted(opened, signal);
       if (store === undefined) throw new SynodError('DEADLINE_EXCEEDED', 'its address is not found in time');
-      const request = { first: BigInt(first), last: BigInt(last), keyPart: keyBytes(keyPart), limit };
+      const request = { first: BigInt(first), last: BigInt(last), keyPart: Buffer.from(keyPart), limit };
       const answer = await store.client.call(ChangesServiceService.changes, request, { signal, repeatable: true });
       this.troubles.delete(log);
       return { ...answer, store: store.name };

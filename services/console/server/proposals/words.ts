@@ -4,6 +4,7 @@ import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/
 import { showName } from '../../../../shared/ops/text.ts';
 import { deedOf } from '../../../../shared/ops/trace/words.ts';
 import { ROLES_ZH, sentence, text } from '../../../../shared/ops/language.ts';
+import { plainTextOf } from '../../api/characters.ts';
 import type { Notice } from '../../api/proposals.ts';
 import type { Health, Role, Text } from '../../api/protocol.ts';
 import { PREVIEW_BYTES, keyText } from '../store/bytes.ts';
@@ -41,7 +42,8 @@ export function rangeText(first: number, last: number): string {
 }
 
 export function valueText(value: Uint8Array): Text {
-  return text(`“${keyText(value.subarray(0, PREVIEW_BYTES))}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
+  const escaped = keyText(value.subarray(0, PREVIEW_BYTES));
+  return text(`“${plainTextOf(escaped) ?? escaped}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
 }
 
 /** A sentence that a quote follows. The Chinese page has a button in its place. */

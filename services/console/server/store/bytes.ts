@@ -1,7 +1,7 @@
 /** Any bytes as a text that can be read, typed and put into an address. Unlike base64, it keeps the slashes of a key, and its prefixes. */
 import { isUtf8 } from 'node:buffer';
 import { StringDecoder } from 'node:string_decoder';
-import { INVISIBLE } from '../../api/characters.ts';
+import { INVISIBLE, KEY_ESCAPE } from '../../api/characters.ts';
 
 export const PREVIEW_BYTES = 120;
 const ESCAPED = new RegExp(String.raw`\\|${INVISIBLE}`, 'gu');
@@ -45,7 +45,7 @@ function escaped(byte: number): string {
 
 /** The reverse of `keyText`. A backslash that begins no escape stands for itself. */
 export function keyBytes(text: string): Buffer {
-  const parts = text.split(/(\\\\|\\x[0-9a-fA-F]{2})/).map((part, at) => {
+  const parts = text.split(KEY_ESCAPE).map((part, at) => {
     if (at % 2 === 0) return Buffer.from(part);
     return part === '\\\\' ? Buffer.from('\\') : Buffer.from(part.slice(2), 'hex');
   });

@@ -1,0 +1,53 @@
+/** Keys as people read and type them: text is literal, and bytes are set apart. The API and the address have keys with escapes. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { escapeKey, plainTextOf, splitAtBytes } from '../../api/characters.ts';
+import { t } from '../language.ts';
+import { Stored } from './value.tsx';
+
+/** Bytes that are not visible text appear in a box, which no text can imitate. */
+export function KeyName({ name }: { readonly name: string }): VNode {
+  return (
+    <>
+      {splitAtBytes(name).map((part, at) =>
+        at % 2 === 0 ? (
+          <Stored key={at} text={part} />
+        ) : (
+          <bdi key={at} class="store-invisible">
+            {part}
+          </bdi>
+        ),
+      )}
+    </>
+  );
+}
+
+interface KeyField {
+  /** What the text field shows. */
+  readonly text: string;
+  readonly onText: (text: string) => void;
+  /** The checkbox that says whether escapes in the text stand for bytes. */
+  readonly mode: VNode;
+}
+
+/** For a text field that edits `key`. A key that has other bytes than text is always shown with escapes. */
+export function useKeyField(key: string, onKey: (key: string) => void): KeyField {
+  const plain = plainTextOf(key);
+  const [wantsBytes, setWantsBytes] = useState(false);
+  const isBytes = wantsBytes || plain === undefined;
+  const text = isBytes ? key : plain;
+  const change = (typed: string, asBytes: boolean): void => {
+    setWantsBytes(asBytes);
+    onKey(asBytes ? typed : escapeKey(typed));
+  };
+  const mode = (
+    <label>
+      <input type="checkbox" checked={isBytes} onChange={(event) => change(text, event.currentTarget.checked)} />
+      <span>
+        {t('Bytes, with escapes such as ', '字节模式，可用转义，如 ')}
+        <code>{String.raw`\xff \\`}</code>
+      </span>
+    </label>
+  );
+  return { text, onText: (typed) => change(typed, isBytes), mode };
+}
