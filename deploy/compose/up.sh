@@ -19,6 +19,7 @@ cat <<TEXT
 Synod runs. The console is at http://127.0.0.1:7701 (its log has the token), Grafana at http://127.0.0.1:3000. To connect:
 
   export SYNOD_TLS_CA='$keys/operator/ca.crt' SYNOD_TLS_CERT='$keys/operator/tls.crt' SYNOD_TLS_KEY='$keys/operator/tls.key'
-  npx synodctl status
+  export PATH='$(cd "$here/../../bin" && pwd)':"\$PATH"
+  synodctl status
   etcdctl --endpoints https://127.0.0.1:2379 --cacert '$keys/client/ca.crt' --cert '$keys/client/tls.crt' --key '$keys/client/tls.key' put greeting hello
 TEXT

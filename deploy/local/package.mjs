@@ -6,7 +6,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT, prepare } from './prepare.mjs';
 
-// npx runs this script before every `npx synodctl` in the repository, and hides its output. bin/ builds what is missing.
+// npx runs this script whenever it is called in the repository, and hides its output. bin/ builds what is missing.
 if (process.env.npm_command === 'exec') process.exit(0);
 // Only a pack may find a fresh clone. Otherwise npm has just installed the packages that it was asked for, perhaps without the compiler.
 const mayInstall = ['pack', 'publish'].includes(process.env.npm_command);

@@ -50,7 +50,7 @@ function checkGenerated(generated, template) {
 }
 
 buf('the .proto files break a rule of style', ['lint']);
-buf('the .proto files are not formatted, run npx buf format -w', ['format', '--diff', '--exit-code']);
+buf('the .proto files are not formatted, run node_modules/.bin/buf format -w', ['format', '--diff', '--exit-code']);
 for (const [folder, template] of Object.entries(GENERATED)) checkGenerated(folder, template);
 if (existsSync(join(root, baseline)))
   buf(`a change breaks programs or disks of the last release (${baseline})`, ['breaking', '--against', baseline]);

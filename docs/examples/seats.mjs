@@ -2,8 +2,8 @@
  * A state machine of your own: seats that are reserved by name. See docs/use/state-machines.md.
  *
  *   SYNOD_MACHINES=docs/examples/seats.mjs npm start
- *   npx synodctl execute seats '{"reserve":"12A","for":"Ada"}'
- *   npx synodctl ask seats '{"seat":"12A"}'
+ *   synodctl execute seats '{"reserve":"12A","for":"Ada"}'
+ *   synodctl ask seats '{"seat":"12A"}'
  */
 /** A row has a key of up to 1,900 bytes. */
 const SEAT_MAX = 20;

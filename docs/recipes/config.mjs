@@ -1,7 +1,7 @@
 // Configuration with a watch. Every process follows one key, and applies a change without a restart.
 //
 //   node docs/recipes/config.mjs
-//   npx synodctl kv put shop/config '{"discount":10}'
+//   synodctl kv put shop/config '{"discount":10}'
 import { connect } from 'synod/client';
 
 // All settings are in one key, so nobody sees half of a change.

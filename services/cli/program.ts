@@ -577,7 +577,6 @@ function quorumCommand(program: Command, add: Add, io: Io, done: (code: number) 
 
 function completionCommand(program: Command, add: Add, io: Io): void {
   add(program, 'completion', 'Print a script with which bash, zsh or fish completes commands and flags.', [
-    'export PATH="$PWD/node_modules/.bin:$PATH"    # it completes synodctl, not npx synodctl',
     'eval "$(synodctl completion bash)"    # in ~/.bashrc',
     'eval "$(synodctl completion zsh)"     # in ~/.zshrc, after compinit',
     'synodctl completion fish > ~/.config/fish/completions/synodctl.fish',

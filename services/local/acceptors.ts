@@ -136,7 +136,7 @@ function standbyLine({ id, data: folder = '' }: Member, isLost: boolean, advice:
   const flags =
     (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`) +
     (data === 'data' ? '' : ` --data ${shellText(data)}`);
-  const command = (verb: string): string => `npx synodctl acceptor ${verb} ${id}${flags}`;
+  const command = (verb: string): string => `synodctl acceptor ${verb} ${id}${flags}`;
   if (!isLost)
     return (
       `acceptor ${id} runs as a standby: it is no member. To make it one: ${command('add')}` +

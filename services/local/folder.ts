@@ -162,7 +162,7 @@ export async function refuseRunning(folder: string): Promise<void> {
   const otherBase = otherPortBase(portBase);
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `This cluster already runs (process ${pid}, folder ${folder}): look at it with npx synodctl status${flag}, or stop it with kill ${pid}. ` +
+    `This cluster already runs (process ${pid}, folder ${folder}): look at it with synodctl status${flag}, or stop it with kill ${pid}. ` +
       `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
   );
 }

@@ -2,6 +2,7 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import * as z from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
@@ -14,6 +15,7 @@ import { EXIT } from '../../shared/process/lifecycle.ts';
 import { standardError, standardOutput } from '../../shared/process/telemetry/output.ts';
 import { Endpoints } from '../../shared/ops/endpoints.ts';
 import { gather } from '../../shared/ops/gather.ts';
+import { shellText } from '../../shared/ops/text.ts';
 import { table } from '../../shared/ops/table.ts';
 import { KEEP_FOLDERS, lineOf } from '../../shared/ops/diagnosis/render.ts';
 import { missingValues } from '../../shared/ops/diagnosis/verdict.ts';
@@ -209,12 +211,12 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
   ]);
   const base = cluster.portBase === 7000 ? '' : ` --port-base ${cluster.portBase}`;
   const commands = [
-    [`npx synodctl propose hello${base}`, 'propose a value'],
-    [`npx synodctl log${base}`, 'what was chosen, slot by slot'],
-    [`npx synodctl status${base}`, 'leaders, ballots, watermarks'],
+    [`synodctl propose hello${base}`, 'propose a value'],
+    [`synodctl log${base}`, 'what was chosen, slot by slot'],
+    [`synodctl status${base}`, 'leaders, ballots, watermarks'],
     [`etcdctl ${etcdFlag(cluster)}put greeting hello`, 'any client of etcd works'],
     ...(IS_INSTALLED ? [] : [['npm run bench', 'how fast it is on this machine'] as const]),
-    ...(faults ? [[`npx synodctl fault --help`, 'cut, lose and hold messages on purpose'] as const] : []),
+    ...(faults ? [[`synodctl fault --help`, 'cut, lose and hold messages on purpose'] as const] : []),
   ] as const;
   const width = Math.max(...commands.map(([command]) => command.length));
   const logs = isWritable(`${data}/logs/.`)
@@ -228,6 +230,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     '',
     `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
     '',
+    `  export PATH=${shellText(fileURLToPath(new URL('../../../bin', import.meta.url)))}:"$PATH"`,
     ...(consoleUrl === undefined ? [] : [`  Open the console, and watch the cluster decide: ${consoleUrl}`, '']),
     ...(tls ? exportLine(cluster.tls) : withoutTlsLines(data)),
     ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),

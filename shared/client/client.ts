@@ -134,7 +134,7 @@ const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, onWaiting: C
  *
  * - in `SYNOD_ENDPOINTS`, such as `proposer=host:7201,learner=host:7301,store=host:2379`; a role may be named several
  *   times, and each address needs its port as a number, also after `dns:`;
- * - or else the local cluster of `npx synod start` or `npm start`, on the port base `SYNOD_PORT_BASE` (default 7000).
+ * - or else the local cluster of `synod start` or `npm start`, on the port base `SYNOD_PORT_BASE` (default 7000).
  *
  * If `SYNOD_ENDPOINT` is set, it gives the addresses of the store. `SYNOD_TLS_CA`, `SYNOD_TLS_CERT` and `SYNOD_TLS_KEY`
  * stand in for the option `tls`.

@@ -9,9 +9,7 @@ const OWN_FILE = /\/local-ports\.|\/dist\/services\/(?:acceptor|proposer|learner
 /** This is the package in somebody's project or bundle, which has none of the repository's scripts. */
 export const IS_INSTALLED = url.includes('/node_modules/') || !OWN_FILE.test(url);
 /** The command that starts a local cluster, and the same where flags follow. */
-export const [START, START_WITH] = IS_INSTALLED
-  ? ['npx synod start', 'npx synod start']
-  : ['npm start', 'npm start --'];
+export const [START, START_WITH] = IS_INSTALLED ? ['synod start', 'synod start'] : ['npm start', 'npm start --'];
 
 export const HOST = '127.0.0.1';
 export const DEFAULT_PORT_BASE = 7000;

@@ -232,7 +232,7 @@ describe('what a start refuses, writing nothing', () => {
     await expect(start()).rejects.toThrow(`This cluster already runs (process ${process.pid}`);
     // Also on the same ports: that they are in use is not what is wrong.
     const { portBase } = first;
-    await expect(start({ portBase })).rejects.toThrow(`npx synodctl status --port-base ${portBase}`);
+    await expect(start({ portBase })).rejects.toThrow(`synodctl status --port-base ${portBase}`);
     await first.stop();
     // A process that has certainly ended; its pid may be given again, but not with the same start.
     const gone = spawnSync(process.execPath, ['-e', '0']).pid;

@@ -4,13 +4,13 @@
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { claimPortBase } from '../../services/local/layout.ts';
 import type { PortClaim } from '../../services/local/layout.ts';
 import { parsePage } from '../support/markdown.ts';
-import { ROOT, built, eventually, main, scratch } from '../support/cluster.ts';
+import { ROOT, built, eventually, scratch } from '../support/cluster.ts';
 
 /** Only catches what hangs. */
 const MS_MAX = 600_000;
@@ -25,6 +25,7 @@ let claims: PortClaim[] = [];
 
 beforeAll(async () => {
   await built();
+  for (const name of ['bin', 'node_modules']) symlinkSync(join(ROOT, name), join(folder, name));
   claims = [await claimPortBase()];
 });
 afterAll(async () => {
@@ -59,8 +60,6 @@ function here(text: string): string {
   const [first = 0] = claims.map(({ base }) => base);
   return text
     .replaceAll(/127\.0\.0\.1:7(\d{3})/g, (_, port: string) => `127.0.0.1:${first + Number(port)}`)
-    .replaceAll('npx synodctl', `node ${main('cli')}`)
-    .replaceAll('npx buf', join(ROOT, 'node_modules', '.bin', 'buf'))
     .replaceAll('--schema proto', `--schema ${join(ROOT, 'proto')}`)
     .replaceAll("'synod/client'", `'${ROOT}dist/shared/client/index.js'`)
     .replaceAll(
@@ -107,10 +106,13 @@ test('the commands of the README and the first pages work in the order in which 
   const commands = typed();
   expect(commands.length).toBeGreaterThan(10);
   await start();
+  // Each command has a shell of its own, so the variables that earlier ones have exported are set again.
+  let exported = '';
   for (const command of commands) {
+    if (command.startsWith('export ')) exported += `${command}\n`;
     // The start page kills a proposer, and a person types more slowly than that one is started again.
     const { code, out } = await eventually('the proposer listens again', async () => {
-      const ended = await run(here(command));
+      const ended = await run(exported + here(command));
       return !ended.out.includes('connect: connection refused') && ended;
     });
     expect({ command, out, code }).toEqual({ command, out, code: 0 });

@@ -33,7 +33,7 @@ describe('npm start', () => {
     expect((await send(url, '')).body).toContain('<title>Synod</title>');
     expect((await send(url, 'api/session')).status).toBe(401);
     expect((await send(address, 'api/session')).body).toContain('"rights":["write","operate"]');
-    expect(run.out()).toContain(`npx synodctl propose hello --port-base ${portBase}`);
+    expect(run.out()).toContain(`synodctl propose hello --port-base ${portBase}`);
     const proposed = await synodctl(portBase, ['propose', 'hello']);
     expect(proposed).toMatchObject({ code: 0, err: '' });
     expect(proposed.out).toMatch(/slot \d+ .*ballot \S+ .*hello/);
@@ -43,9 +43,7 @@ describe('npm start', () => {
     const second = await runToEnd(flags());
     expect(second).toMatchObject({ code: 1, out: '' });
     expect(second.err).toMatch(
-      new RegExp(
-        `^This cluster already runs \\(process \\d+, .*npx synodctl status --port-base ${portBase}, or stop it`,
-      ),
+      new RegExp(`^This cluster already runs \\(process \\d+, .*synodctl status --port-base ${portBase}, or stop it`),
     );
 
     run.child.kill('SIGTERM');

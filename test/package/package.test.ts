@@ -72,9 +72,11 @@ async function startCluster(cwd: string): Promise<string> {
   return out();
 }
 
-function expectPutServed(cwd: string): void {
+/** `started`: what `synod start` has printed. A user copies its line that puts synodctl on the PATH. */
+function expectPutServed(cwd: string, started: string): void {
+  const [path] = /export PATH=.*/.exec(started) ?? [];
   const kv = (...args: string[]): string =>
-    outputOf('npx', ['--no', 'synodctl', 'kv', ...args, '--timeout', '120'], cwd);
+    outputOf('sh', ['-c', `${String(path)}; synodctl "$@"`, 'sh', 'kv', ...args, '--timeout', '120'], cwd);
   kv('put', 'installed', 'and served');
   expect(kv('get', 'installed')).toContain('and served');
 }
@@ -190,13 +192,15 @@ describe('the installed package', () => {
 });
 
 describe('with the cluster of synod start', () => {
+  let started: string;
   beforeAll(async () => {
-    expect(await startCluster(project)).not.toContain('npm run');
+    started = await startCluster(project);
+    expect(started).not.toContain('npm run');
   });
   afterAll(stopChildren);
 
   test('a put is served', () => {
-    expectPutServed(project);
+    expectPutServed(project, started);
   });
 
   test.each([
@@ -269,8 +273,7 @@ describe('installed from a git URL', () => {
 
   test('has the same files, starts a cluster and serves a put', async () => {
     expect(filesIn(fromGit)).toEqual(filesIn(project));
-    await startCluster(fromGit);
-    expectPutServed(fromGit);
+    expectPutServed(fromGit, await startCluster(fromGit));
   });
 });
 

@@ -90,7 +90,7 @@ export function commandsOf(page: Page): Command[] {
   return [...lines, ...page.codes].flatMap(pipeline).filter(([first]) => first === 'npm' || first === 'synodctl');
 }
 
-/** The words of each command of a line that may be a pipeline, by the shell's rules for quotes. `npx` is left out. */
+/** The words of each command of a line that may be a pipeline, by the shell's rules for quotes. */
 function pipeline(line: string): Command[] {
   const commands: string[][] = [[]];
   for (const [token] of line.matchAll(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g)) {
@@ -98,7 +98,7 @@ function pipeline(line: string): Command[] {
     if (token === '|') commands.push([]);
     else commands[commands.length - 1]?.push(token.replace(/"([^"]*)"|'([^']*)'/g, '$1$2'));
   }
-  return commands.map((words) => (words[0] === 'npx' ? words.slice(1) : words)).filter((words) => words.length > 0);
+  return commands.filter((words) => words.length > 0);
 }
 
 function joined(lines: readonly string[]): string[] {

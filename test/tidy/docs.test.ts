@@ -99,3 +99,18 @@ test.each(pages)('%s: every link leads to a file and a heading', (path) => {
   const local = parsePage(textOf(ROOT, path)).links.filter(({ target }) => !/^https?:/.test(target));
   expect(local.flatMap(({ target }) => brokenLinkOf(ROOT, path, target))).toEqual([]);
 });
+
+test('no page, script or message suggests a command with which npm could fetch a package by its name', () => {
+  // Synod is in no registry. Where it is not installed, npx would run a stranger's package with the operator's keys.
+  const fetching =
+    /\b(?:npx|npm (?:exec|x))\s+(?!--no-install\b)(?:-\S+\s+)*(?:synod|buf)\S*|\bnpm (?:i|install)\s+(?:-\S+\s+)*synod\S*|'npx'/g;
+  const programs = filesOf(ROOT, ['bin', 'deploy', 'docs', 'services', 'shared'], (path) =>
+    /\.(tsx?|mjs|sh|txt|yaml)$/.test(path),
+  );
+  const found = [...pages, 'CHANGELOG.md', ...programs].flatMap((path) =>
+    (textOf(ROOT, path).match(fetching) ?? []).map((command) => `${path}: ${command}`),
+  );
+  expect(found).toEqual([]);
+  const bad = ['npx synodctl', 'npx -y synod', 'npm exec synodctl', 'npm install -g synod'];
+  expect([...bad, 'npx --no-install buf', 'npm install ./synod-*.tgz'].join('\n').match(fetching)).toEqual(bad);
+});

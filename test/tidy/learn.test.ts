@@ -59,7 +59,7 @@ describe('pages in two languages', () => {
     for (const [from, to, found] of [
       ['\n## ', '\n### ', 'levels of headings'],
       ['npm test ', 'npm run tests ', 'block 1'],
-      ['$ npx synodctl kv put', '$ npx synodctl put', 'block '],
+      ['$ synodctl kv put', '$ synodctl put', 'block '],
       ['`unknown`', '`none`', 'code unknown'],
       ['(SECURITY.md)', '(OTHER.md)', 'link SECURITY.md'],
       ['Apache-2.0', '1997', 'year 1997'],
@@ -95,10 +95,10 @@ describe('what pages name', () => {
       ['npm run model -- --world flat', 'flat'],
       ['npm test -- test/unit/paxoz', 'test/unit/paxoz'],
       ['npm test -- test/sim/nightly/planted -t "a vote is green"', 'a vote is green'],
-      ['npx synodctl put x', 'synodctl put'],
-      ['npx synodctl fault burn x', 'synodctl fault burn'],
-      ['npx synodctl log --lag x', '--lag'],
-      ['npx synodctl kv lock x --tll 5 -- sh -c true', '--tll'],
+      ['synodctl put x', 'synodctl put'],
+      ['synodctl fault burn x', 'synodctl fault burn'],
+      ['synodctl log --lag x', '--lag'],
+      ['synodctl kv lock x --tll 5 -- sh -c true', '--tll'],
     ] as const) {
       const [command = []] = commandsOf(parsePage(`\`\`\`\n${line}\n\`\`\`\n`));
       expect(await faultOf(command)).toContain(found);

@@ -33,7 +33,6 @@ export function standbyAdvice(
   const { portBase } = context.endpoints;
   const isLocal = portBase !== undefined;
   const command = [
-    isLocal && 'npx',
     `synodctl acceptor ${standby === 'lost' ? 'replace' : 'add'} ${id}`,
     standby !== 'lost' && !isLocal && `--address ${shellText(place.lasting ?? place.address)}`,
     options.endpoints !== undefined && `--endpoints ${shellText(options.endpoints)}`,

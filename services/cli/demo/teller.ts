@@ -85,7 +85,7 @@ export class TerminalTeller implements Teller {
     // What happens from now on belongs to no scene.
     this.#ended = true;
     const text = `All ${claims} statements match the recorded events (${ageText(ms)}).`;
-    const more = `To see what remains: npx synodctl log --log ${log} --all`;
+    const more = `To see what remains: synodctl log --log ${log} --all`;
     this.#say({ done: true, claims, log }, ['', text, ...(stays ? [more] : [])]);
   }
 

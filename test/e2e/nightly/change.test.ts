@@ -53,7 +53,7 @@ describe('synodctl', () => {
     const before = await output(ctl('status'));
     expect(before).toMatch(/^OK: values can be chosen, although acceptor 1 has lost its disk/);
     expect(before).toMatch(/^acceptor 1 .* spare .*\n {2}.*another disk/m);
-    expect(before).toContain(`\n  npx synodctl acceptor replace 1 --port-base ${harness.cluster.portBase}\n`);
+    expect(before).toContain(`\n  synodctl acceptor replace 1 --port-base ${harness.cluster.portBase}\n`);
     const said = await output(ctl('acceptor replace 1 --data DATA', 'yes\n'));
     expect(said).toMatch(/^before .* acceptor 1 is out; survives no further loss\n[^]*^agreed [^]*^closed [^]*^done /m);
     expect(await change('acceptor replace 1')).toMatch(/^That was the last change: configuration 2[^]*^done /m);
@@ -193,10 +193,10 @@ test('npm start says what to do about a deleted folder, runs a further acceptor,
     await start();
     await output(synodctl(claim.base, ['propose', 'first']));
     lose(3);
-    await obey(/acceptor 3 has lost its data.*: npx synodctl (.*)\n/);
+    await obey(/acceptor 3 has lost its data.*: synodctl (.*)\n/);
     await says(/acceptor 3 is a member now/);
     mkdirSync(join(data, 'acceptor-4'), { mode: 0o700 });
-    await obey(/acceptor 4 runs as a standby.*: npx synodctl (.*)\n/);
+    await obey(/acceptor 4 runs as a standby.*: synodctl (.*)\n/);
     await output(synodctl(claim.base, ['acceptor', 'remove', '1', '--yes', '--data', data]));
     await stop();
 

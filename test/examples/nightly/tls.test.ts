@@ -88,11 +88,11 @@ test('the program of the manual in TypeScript runs over TLS, and not without the
 
 test('the command of the manual with buf proposes a value over TLS', async () => {
   const lines = blocks.flatMap((block) => block.lines);
-  const first = lines.findIndex((line) => line.startsWith('npx buf curl') && line.includes('--cacert'));
+  const first = lines.findIndex((line) => line.startsWith('node_modules/.bin/buf curl') && line.includes('--cacert'));
   const command = lines
     .slice(first, first + 2)
     .join('\n')
-    .replace('npx buf', join(ROOT, 'node_modules', '.bin', 'buf'))
+    .replace('node_modules/.bin/buf', join(ROOT, 'node_modules', '.bin', 'buf'))
     .replace('--schema proto', `--schema ${join(ROOT, 'proto')}`)
     .replace('127.0.0.1:7201', harness.cluster.addresses('proposer')[0] ?? '');
   const { code, out, err } = await run('sh', ['-c', command], { ...process.env, ...certificates });
