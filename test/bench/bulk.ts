@@ -1,15 +1,17 @@
 /** Lists and deletes of many keys, for `bench compare`. Answers are checked after the clock has stopped. */
 import { DeleteRangeRequest, KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Run } from './goals.ts';
-import { callAll, putAll, requestOf, VALUE } from './loads.ts';
+import type { Run } from './compare-report.ts';
+import { KEY_BYTES, VALUE_BYTES } from './key-space.ts';
+import { callAll, putAll, requestOf } from './loads.ts';
 import type { Store } from './sides.ts';
 import { read } from './versions.ts';
 
 /** Far more than a learner keeps in its cache. */
 const KEYS = 100_000;
 const KEYS_IN_TXN = 100;
-const keyOf = (number: number): Buffer => Buffer.from(`many/${String(number).padStart(6, '0')}`);
+const keyOf = (number: number): Buffer => Buffer.from(`many/${String(number).padStart(6, '0')}`.padEnd(KEY_BYTES, '.'));
+const VALUE = Buffer.alloc(VALUE_BYTES, 'a');
 const ALL = { key: keyOf(0), rangeEnd: keyOf(KEYS) };
 
 /** The numbers from 0 to below `end`, `step` apart. */
@@ -26,12 +28,17 @@ function countsAt({ addresses, tls }: Store): Promise<RangeResponse[]> {
 /** Makes the keys, unless they are there. */
 export async function prepareManyKeys(store: Store): Promise<void> {
   if ((await countsAt(store)).every(({ count }) => Number(count) === KEYS)) return;
-  const txns = steps(KEYS, KEYS_IN_TXN).map((from) => putAll(steps(KEYS_IN_TXN).map((i) => keyOf(from + i))));
+  const txns = steps(KEYS, KEYS_IN_TXN).map((from) =>
+    putAll(
+      steps(KEYS_IN_TXN).map((i) => keyOf(from + i)),
+      VALUE,
+    ),
+  );
   await callAll(store, txns, 20);
   await countsAt(store);
 }
 
-/** Lists the keys again and again for some seconds. Pages are read at one revision, as Kubernetes reads them. */
+/** Lists the keys again and again for some seconds, at each member in turn. Pages are read at one revision, as Kubernetes reads them. */
 export async function listMany(store: Store, seconds: number, keysInPage = KEYS): Promise<Run> {
   const [now] = await countsAt(store);
   const paged = keysInPage === KEYS ? {} : { limit: BigInt(keysInPage), revision: now?.header?.revision ?? 0n };
@@ -40,7 +47,8 @@ export async function listMany(store: Store, seconds: number, keysInPage = KEYS)
   );
   const began = performance.now();
   for (let lists = 1; ; lists++) {
-    const samples = await callAll(store, pages, 1);
+    const address = store.addresses[lists % store.addresses.length] ?? '';
+    const samples = await callAll({ ...store, addresses: [address] }, pages, 1);
     const ms = performance.now() - began;
     if (ms < 1_000 * seconds) continue;
     const wrong = [...samples].filter(([page, answer]) => !isPage(answer, page * keysInPage, keysInPage));

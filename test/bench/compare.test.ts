@@ -14,29 +14,32 @@ jest.setTimeout(900_000);
 
 const MAIN = join(ROOT, 'dist', 'test', 'bench', 'main.js');
 const COMPARE = [MAIN, 'compare'];
-const SHORT = ['--pairs', '1', '--seconds', '0.1', '--warm-up', '0', '--first-warm-up', '0.1'];
+const SHORT = ['--keys', '2000', '--pairs', '1', '--seconds', '0.1', '--warm-up', '0', '--first-warm-up', '0.1'];
 
 const folder = scratch();
 const PLACES = ['--data', folder.path, '--out', join(folder.path, 'result.json')];
 beforeAll(built);
 afterAll(folder.remove);
 
-/** The first cell of each row that has a verdict. */
+/** The first cell of each row that has a ratio. */
 function worksIn(out: string) {
-  return [...out.matchAll(/^\| (.*?) +\|.*(reached|missed).*\|$/gm)].map(([, work]) => work);
+  return [...out.matchAll(/^\| (.*?) +\|.*(higher|lower) +\|$/gm)].map(([, work]) => work);
 }
 
 describeWith(etcdTools(), 'a comparison with etcd', () => {
-  test('counts, has a row for each goal that was asked for, and leaves only its results and its plot', async () => {
-    const only = ['--only', '^put 100$|^get 1000$|txn|pages|delete|propose|steady|idle'];
+  test('counts, has a row for each case that was asked for, and leaves only its results and its plot', async () => {
+    const only = ['--only', '^put 1$|^put 100$|^get 1$|^get 1000$|ten puts|txn|pages|delete|propose|steady|idle'];
     const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
     expect(code === 0 ? '' : err + out).toBe('');
     expect(out).toMatch(/beside etcd \d+\.\d+\.\d+ /);
     expect(worksIn(out)).toEqual([
-      'puts, 100 in flight',
-      'puts, 100 in flight: p99',
-      '`Txn` on `mod_revision`, 4 KB, 100 in flight',
-      'linearizable gets, 1,000 in flight',
+      'puts, one client',
+      'puts, 100 clients',
+      'puts, 100 clients: p99',
+      '`Txn` of ten puts, 100 clients',
+      '`Txn` on `mod_revision`, 4 KB, 100 clients',
+      'linearizable gets, one client',
+      'linearizable gets, 1,000 clients',
       'list of 100,000 keys, in pages of 500: speed',
       'delete of 100,000 keys: speed',
       "`Propose`, beside etcd's puts",
@@ -45,15 +48,21 @@ describeWith(etcdTools(), 'a comparison with etcd', () => {
       'processor time when idle',
       'memory when idle, proportional',
     ]);
+    expect(out).not.toMatch(/must|goal|verdict/);
     expect(readdirSync(folder.path).sort()).toEqual(['result.json', 'result.svg']);
     expect(readFileSync(join(folder.path, 'result.svg'), 'utf8')).toContain('<polyline');
   });
 
-  test('counts with TLS on both sides', async () => {
-    const only = ['--tls', '--only', '^put 10$|^Propose$'];
+  test("counts with TLS on both sides, and with puts by etcd's benchmark", async () => {
+    const only = ['--tls', '--generator', 'etcd', '--only', '^put 10$|ten puts|300KB|^Propose$'];
     const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
     expect(code === 0 ? '' : err + out).toBe('');
-    expect(worksIn(out)).toEqual(['puts, 10 in flight', "`Propose`, beside etcd's puts"]);
+    expect(worksIn(out)).toEqual([
+      'puts, 10 clients †',
+      'puts of 300 KB, 10 clients †',
+      '`Txn` of ten puts, 100 clients †',
+      "`Propose`, beside etcd's puts",
+    ]);
   });
 
   test('counts with three nodes, and has the memory of one', async () => {
@@ -86,7 +95,7 @@ test.each([
   ['memory --to 20000', '--from must be lower'],
   ['compare --secs 1', "Unknown option '--secs'"],
   ['compare --only nothing', '--only nothing matches no case'],
-  ['compare --tls --h2load', 'leave out --tls'],
+  ['compare --generator h2load', '--generator must be own or etcd'],
   ['memory --tls', 'flags of compare'],
   ['scale --json', 'leave out --json and --out'],
 ])('bench %s is refused', async (words, why) => {

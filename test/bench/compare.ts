@@ -1,19 +1,20 @@
 /** Synod beside a real etcd of three members: the same load on each of them in turn. */
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { deleteMany, listMany, prepareManyKeys } from './bulk.ts';
 import { measureGap } from './gaps.ts';
 import type { Death } from './gaps.ts';
-import { goalRows } from './goals.ts';
-import type { CompareResult, Pairs, Run } from './goals.ts';
-import { underH2load } from './h2load.ts';
+import { compareRows } from './compare-report.ts';
+import type { CompareResult, Pairs, Run } from './compare-report.ts';
+import { EtcdBenchmark } from './etcd-benchmark.ts';
 import { Histogram } from './histogram.ts';
+import { KeySpace, VALUE_BYTES } from './key-space.ts';
 import * as loads from './loads.ts';
 import type { Meter, Operation, Pace } from './loads.ts';
 import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { cpuUsOf, proportionalBytesOf } from './resources.ts';
-import { etcdProgram, startEtcd, startHosts, startSynod, untilServed } from './sides.ts';
+import { benchmarkProgram, etcdProgram, startEtcd, startHosts, startSynod, untilServed } from './sides.ts';
 import type { Side, Started, Store } from './sides.ts';
 import { Target } from './target.ts';
 import type { Claimed } from './target.ts';
@@ -22,6 +23,9 @@ import { unlessAborted, wait } from './workers.ts';
 interface Case {
   /** What `--only` is matched with. */
   readonly name: string;
+  /** It gets clusters of its own, because its large values would change what later cases measure. */
+  readonly isAlone?: boolean;
+  readonly byEtcdTool?: boolean;
   /** Called once for each side, before the runs. */
   readonly prepare?: (store: Store) => Promise<void>;
   readonly run: (side: Started, seconds: number) => Promise<Run>;
@@ -31,10 +35,11 @@ interface Case {
 interface Comparison {
   readonly options: BenchOptions;
   readonly signal: AbortSignal;
-  /** Starts a side on an empty folder. */
+  readonly keys: KeySpace;
+  /** Starts a side on an empty folder, which is removed when it stops. */
   readonly start: (name: SideName) => Promise<Started>;
   /** Takes the runs of a case when all are done. */
-  readonly report: (name: string, runs: Readonly<Record<SideName, readonly Run[]>>, faults?: string[]) => void;
+  readonly report: (done: Case, runs: Readonly<Record<SideName, readonly Run[]>>, faults?: string[]) => void;
 }
 
 const SIDES = ['synod', 'etcd'] as const;
@@ -53,10 +58,12 @@ export async function measureCompare(
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<CompareResult> {
-  const { only, quick, tls, node, h2load, seconds, pairs } = options;
+  const { only, quick, tls, node, seconds, pairs } = options;
   const isWanted = ({ name }: Case): boolean => only?.test(name) ?? !(quick && name.startsWith('gap'));
-  const fresh = h2load ? [] : freshCases(options, signal).filter(isWanted);
-  const warm = (h2load ? H2LOAD_CASES : WARM_CASES).filter(isWanted);
+  const keys = new KeySpace(options.keys);
+  const tool = options.generator === 'etcd' ? benchmarkProgram(say) : undefined;
+  const fresh = freshCases(options, signal).filter(isWanted);
+  const warm = warmCases(keys, tool, signal).filter(isWanted);
   if (fresh.length + warm.length === 0) throw noCase(only);
   const { path, version } = etcdProgram(options.etcd, say);
   say(`The other side is etcd ${version}.`);
@@ -64,21 +71,26 @@ export async function measureCompare(
   const comparison: Comparison = {
     options,
     signal,
-    start: (name) => {
+    keys,
+    start: async (name) => {
       const data = mkdtempSync(join(folder, `${name}-`));
-      return name === 'synod' ? (node ? startHosts : startSynod)(data, tls, signal) : startEtcd(path, data, tls);
+      const side = await (name === 'synod'
+        ? (node ? startHosts : startSynod)(data, tls, signal)
+        : startEtcd(path, data, tls));
+      return { ...side, stop: () => side.stop().then(() => rmSync(data, { recursive: true })) };
     },
-    report: (name, runs, earlier = []) => {
+    report: ({ name, byEtcdTool = false }, runs, earlier = []) => {
       const faults = SIDES.flatMap((side) => runs[side].flatMap((run) => run.faults.map((why) => `${side}: ${why}`)));
-      const measured = { name, ...runs, faults: [...earlier, ...faults] };
+      const measured = { name, byEtcdTool, ...runs, faults: [...earlier, ...faults] };
       cases.push(measured);
-      for (const [work, , , synod, etcd, ratio, , verdict] of goalRows([measured]))
-        say(`  ${work}: ${synod}, etcd ${etcd}, ratio ${ratio}, ${verdict}`);
+      for (const [work, synod, etcd, ratio] of compareRows([measured]))
+        say(`  ${work}: ${synod}, etcd ${etcd}, ratio ${ratio}`);
     },
   };
-  if (warm.length > 0) await measureWarm(warm, comparison);
+  for (const group of Map.groupBy(warm, ({ name, isAlone }) => (isAlone === true ? name : '')).values())
+    await measureWarm(group, comparison);
   if (fresh.length > 0) await measureFresh(fresh, comparison);
-  return { etcdVersion: version, seconds, pairs, tls, node, h2load, cases };
+  return { etcdVersion: version, seconds, pairs, tls, node, keys: keys.size, cases };
 }
 
 /** Who runs when. The order changes with each pair, so that what drifts hurts both alike. */
@@ -87,7 +99,10 @@ function turns(pairs: number): SideName[] {
 }
 
 /** One cluster of each side for all cases. The one that is not measured is paused, so that it takes no processor. */
-async function measureWarm(cases: readonly Case[], { options, signal, start, report }: Comparison): Promise<void> {
+async function measureWarm(
+  cases: readonly Case[],
+  { options, signal, keys, start, report }: Comparison,
+): Promise<void> {
   const sides = new Map<SideName, Started>();
   const on = async <T>(name: SideName, work: (side: Started) => Promise<T>): Promise<T> => {
     for (const [each, side] of sides) side.signal(each === name ? 'SIGCONT' : 'SIGSTOP');
@@ -103,9 +118,9 @@ async function measureWarm(cases: readonly Case[], { options, signal, start, rep
       faults.push(...found.faults.map((fault) => `${name}, while it was warmed: ${fault}`));
     };
     for (const name of SIDES) {
-      await on(name, async (side) => loads.prepareStore(await side.store()));
+      await on(name, async (side) => keys.fill(await side.store()));
       // Node optimises what runs once for each batch only after seconds of use, and soonest with few in flight.
-      await warmUp(name, storeCase('', loads.PUT, 10), options.firstWarmUpSeconds);
+      await warmUp(name, storeCase('', keys.puts(VALUE_BYTES), 10), options.firstWarmUpSeconds);
     }
     for (const each of cases) {
       for (const name of SIDES.toReversed()) {
@@ -115,7 +130,7 @@ async function measureWarm(cases: readonly Case[], { options, signal, start, rep
       const runs = { synod: [] as Run[], etcd: [] as Run[] };
       for (const name of turns(options.pairs))
         runs[name].push(await on(name, (side) => each.run(side, options.seconds)));
-      report(each.name, runs, faults.splice(0));
+      report(each, runs, faults.splice(0));
     }
   } finally {
     for (const side of sides.values()) await side.stop();
@@ -133,7 +148,7 @@ async function measureFresh(cases: readonly Case[], { options, signal, start, re
       await side.stop();
     }
   }
-  for (const { each, runs } of all) report(each.name, runs);
+  for (const { each, runs } of all) report(each, runs);
 }
 
 function freshCases({ warmUpSeconds, node }: BenchOptions, signal: AbortSignal): Case[] {
@@ -141,7 +156,7 @@ function freshCases({ warmUpSeconds, node }: BenchOptions, signal: AbortSignal):
     // What a start leaves to do, such as compiling, is no part of idleness.
     await wait(2_000 * warmUpSeconds);
     const cores = watchCores(side);
-    await wait(2_000 * seconds);
+    await wait(1_000 * seconds);
     const host = node && { hostBytes: Math.max(...side.pids().map(proportionalBytesOf)) };
     return { cores: cores(), bytes: sumOver(side, proportionalBytesOf), ...host, faults: [] };
   };
@@ -165,13 +180,13 @@ function storeCase(name: string, operation: Operation, pace: Pace): Case {
 }
 
 /** Beside etcd's puts. One log for all runs; each run is checked from where the log ended before. */
-function nativeCase(name: string, load: typeof loads.streamLoad): Case {
+function nativeCase(name: string, load: typeof loads.streamLoad, keys: KeySpace): Case {
   const log = `bench-${name.toLowerCase()}`;
   const run: Case['run'] = async (side, seconds) => {
-    if (side.cluster === undefined) return storeCase(name, loads.PUT, 1_000).run(side, seconds);
+    if (side.cluster === undefined) return storeCase(name, keys.puts(VALUE_BYTES), 1_000).run(side, seconds);
     const target = new Target(side.cluster);
     const propose = (meter: Meter): Promise<Claimed[]> =>
-      load(target.cluster.addresses('proposer'), log, meter, target.cluster.tls);
+      load(target.cluster.addresses('proposer'), log, meter, { tls: target.cluster.tls, valueBytes: VALUE_BYTES });
     try {
       const from = Math.min(...(await target.progress(log)).applied);
       const checked = metered(async (_, meter) => (await target.verify(log, await propose(meter), from)).faults);
@@ -191,28 +206,38 @@ function listCase(name: string, keysInPage?: number): Case {
   };
 }
 
-/** Those that make a store larger come late, and `txn`, which changes the values, after the gets. */
-const WARM_CASES: readonly Case[] = [
-  ...[1_000, 100, 10, 1].map((inFlight) => storeCase(`put ${inFlight}`, loads.PUT, inFlight)),
-  storeCase('steady', loads.PUT, { perSecond: 150 }),
-  ...[1_000, 100, 1].map((inFlight) => storeCase(`get ${inFlight}`, loads.GET, inFlight)),
-  { name: 'watchers', run: metered(loads.watchersLoad, loads.WATCHERS) },
-  nativeCase('Propose', loads.proposeLoad),
-  nativeCase('ProposeStream', loads.streamLoad),
-  storeCase('txn', loads.UPDATE, 100),
-  listCase('list'),
-  listCase('pages', 500),
-  { name: 'delete', run: async (side) => deleteMany(await side.store()) },
-  { ...storeCase('renewals', loads.RENEWAL, 1_000), prepare: loads.prepareLeases },
-];
+/** `tool`: etcd's benchmark, if that is to make the puts. Its gets are all of one key, so it makes no other calls. */
+function warmCases(keys: KeySpace, tool: string | undefined, signal: AbortSignal): Case[] {
+  const putCase = (name: string, clients: number, valueBytes = VALUE_BYTES, count = 1): Case =>
+    tool === undefined
+      ? storeCase(name, keys.puts(valueBytes, count), clients)
+      : toolCase(name, () => new EtcdBenchmark(tool, keys.size, { clients, valueBytes, count }, signal));
+  // Those that make a store larger come late.
+  return [
+    ...[1_000, 100, 10, 1].map((clients) => putCase(`put ${clients}`, clients)),
+    storeCase('steady', keys.puts(VALUE_BYTES), { perSecond: 150 }),
+    ...[1_000, 100, 1].map((clients) => storeCase(`get ${clients}`, keys.gets(), clients)),
+    { name: 'watchers', run: metered((store, meter) => loads.watchersLoad(store, meter, VALUE_BYTES), loads.WATCHERS) },
+    putCase('ten puts', 100, VALUE_BYTES, 10),
+    nativeCase('Propose', loads.proposeLoad, keys),
+    nativeCase('ProposeStream', loads.streamLoad, keys),
+    listCase('list'),
+    listCase('pages', 500),
+    { name: 'delete', run: async (side) => deleteMany(await side.store()) },
+    { ...storeCase('renewals', loads.RENEWAL, 1_000), prepare: loads.prepareLeases },
+    { ...storeCase('txn', keys.updates(), 100), isAlone: true },
+    { ...putCase('10KB', 100, 10_000), isAlone: true },
+    { ...putCase('300KB', 10, 300_000), isAlone: true },
+  ];
+}
 
-const H2LOAD_CASES: readonly Case[] = [
-  ...[1_000, 100, 10, 1].map((inFlight) => ['put', inFlight] as const),
-  ...[1_000, 1].map((inFlight) => ['get', inFlight] as const),
-].map(([call, inFlight]) => ({
-  name: `${call} ${inFlight}`,
-  run: async (side, seconds) => underH2load(await side.store(), call, inFlight, seconds),
-}));
+/** Each side has a benchmark of its own, which remembers how fast that side was. */
+function toolCase(name: string, create: () => EtcdBenchmark): Case {
+  const benchmarks = new Map<Side, EtcdBenchmark>();
+  const run: Case['run'] = async (side, seconds) =>
+    benchmarks.getOrInsertComputed(side, create).run(await side.store(), seconds);
+  return { name, byEtcdTool: true, run };
+}
 
 /**
  * Lets a load settle, and then measures it for some seconds, or until its first answer if that takes longer. The load

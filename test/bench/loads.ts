@@ -26,7 +26,7 @@ import { makeValue, markValue } from './messages.ts';
 import { at, CALL } from './sides.ts';
 import type { Store } from './sides.ts';
 import type { Claimed } from './target.ts';
-import { checkVersions, versionsAt } from './versions.ts';
+import { checkRevisions, checkVersions, revisionAt, versionsAt } from './versions.ts';
 
 /** Watches a load, and decides how long it runs. */
 export interface Meter {
@@ -36,36 +36,38 @@ export interface Meter {
   hold(): Promise<void>;
 }
 
-/** Calls of etcd's API, which a connection makes one after the other, round and round. */
+/** Calls of etcd's API. */
 export interface Operation {
   readonly isStream?: boolean;
-  readonly calls: readonly Call[];
+  /** The keys whose versions are checked. */
+  readonly checked: readonly string[];
+  /** The call with this number on this connection. */
+  readonly next: (connection: number, number: number) => Call;
 }
 
 export interface Call extends Request {
-  /** The numbers of the keys that it changes. */
+  /** Only if it writes: the indexes in `checked` of the keys that it changes. */
   readonly puts?: readonly number[];
   /** Judges the message of an answer. It is asked about a sample of them. */
   readonly isRight?: (answer: Buffer) => boolean;
 }
 
-/** Calls in flight, of all connections together: at most CONNECTIONS, or a multiple of that. Or a steady rate on one. */
+/** Calls in flight, of all connections together: at most CONNECTIONS, or a multiple of that. Or a steady rate. */
 export type Pace = number | { readonly perSecond: number };
 
 export const KEYS = 1_000;
 export const CONNECTIONS = 10;
 export const WATCHERS = 1_000;
 
-const VALUE_BYTES = 64;
 const LEASES = 20_000;
 /** A steady load looks so often for calls that are due. */
 const PACE_MS = 2;
 const LEASE_SECONDS = 36_000n;
 /** After that, an event counts as lost. */
 const EVENT_MS_MAX = 30_000;
-export const VALUE = Buffer.alloc(VALUE_BYTES, 'a');
+const VALUE = Buffer.alloc(64, 'a');
 const numbers = Array.from({ length: KEYS }, (_, i) => i);
-export const NAMES = numbers.map((number) => `bench/${String(number).padStart(4, '0')}`);
+const NAMES = numbers.map((number) => `bench/${String(number).padStart(4, '0')}`);
 const keyOf = (number: number): Buffer => Buffer.from(NAMES[number] as string);
 
 export function requestOf<T>(
@@ -93,12 +95,12 @@ export function renewalOf(ID: bigint): Call {
   return { ...requestOf(LeaseService.leaseKeepAlive, { ID }), isRight };
 }
 
-const putOf = (key: Buffer, value = VALUE): PutRequest => PutRequest.fromPartial({ key, value });
+const putOf = (key: Buffer, value: Buffer = VALUE): PutRequest => PutRequest.fromPartial({ key, value });
 const inTxn = (value: PutRequest): RequestOp => ({ request: { $case: 'requestPut', value } });
 
 /** One transaction that puts all these keys. */
-export function putAll(keys: readonly Buffer[]): Request {
-  return requestOf(KVService.txn, { compare: [], success: keys.map((key) => inTxn(putOf(key))), failure: [] });
+export function putAll(keys: readonly Buffer[], value: Buffer = VALUE): Request {
+  return requestOf(KVService.txn, { compare: [], success: keys.map((key) => inTxn(putOf(key, value))), failure: [] });
 }
 
 /**
@@ -123,12 +125,18 @@ export function updateOf(key: Buffer): Call {
 
 const leaseIds = Array.from({ length: LEASES }, (_, i) => BigInt(i + 1));
 
-export const PUT: Operation = {
-  calls: numbers.map((i) => ({ ...requestOf(KVService.put, putOf(keyOf(i))), puts: [i] })),
-};
-export const GET: Operation = { calls: numbers.map((i) => getOf(keyOf(i))) };
-export const UPDATE: Operation = { calls: numbers.map((i) => ({ ...updateOf(keyOf(i)), puts: [i] })) };
-export const RENEWAL: Operation = { isStream: true, calls: leaseIds.map(renewalOf) };
+const PUT_CALLS = numbers.map((i) => ({ ...requestOf(KVService.put, putOf(keyOf(i))), puts: [i] }));
+
+/** Puts of 64 B that go round KEYS keys. */
+export const PUT = inTurn(PUT_CALLS);
+export const RENEWAL: Operation = { ...inTurn(leaseIds.map(renewalOf)), checked: [], isStream: true };
+
+/** Each connection makes these calls one after the other, round and round, and begins at a place of its own. */
+function inTurn(calls: readonly Call[]): Operation {
+  const next = (connection: number, number: number): Call =>
+    calls[(number + (connection * calls.length) / CONNECTIONS) % calls.length]!;
+  return { checked: NAMES, next };
+}
 
 /** Transactions of so many puts each. */
 export function putsTogether(count: number): Operation {
@@ -136,12 +144,12 @@ export function putsTogether(count: number): Operation {
     const puts = numbers.slice(0, count).map((i) => (number * count + i) % KEYS);
     return { ...putAll(puts.map(keyOf)), puts };
   };
-  return { calls: numbers.map(callOf) };
+  return inTurn(numbers.map(callOf));
 }
 
 /** Makes all keys. */
 export async function prepareStore(store: Store): Promise<void> {
-  await callAll(store, PUT.calls, 100);
+  await callAll(store, PUT_CALLS, 100);
 }
 
 /** Grants the leases of RENEWAL. */
@@ -180,25 +188,40 @@ export function callAll(store: Store, calls: readonly Request[], inFlight: numbe
 /** Keeps calls in flight at a prepared store. Resolves with wrong answers, and with what the members lack of the acknowledged puts, or have too often. */
 export async function storeLoad(
   store: Store,
-  { calls, isStream = false }: Operation,
+  { checked, next, isStream = false }: Operation,
   pace: Pace,
   meter: Meter,
 ): Promise<string[]> {
-  const expected = await versionsAt(store.addresses[0] ?? '', NAMES, store.tls);
-  const callOf = (connection: number, number: number): Call =>
-    calls[(number + (connection * calls.length) / CONNECTIONS) % calls.length]!;
+  const [first = ''] = store.addresses;
+  const expected = await versionsAt(first, checked, store.tls);
+  let revision = await revisionAt(first, store.tls);
+  const unanswered = new Map<number, Call>();
+  const idOf = (connection: number, number: number): number => number * CONNECTIONS + connection;
+  const request = (connection: number, number: number): Call => {
+    const call = next(connection, number);
+    unanswered.set(idOf(connection, number), call);
+    return call;
+  };
   const onAnswer = (connection: number, number: number): void => {
-    const { puts } = callOf(connection, number);
-    if (puts !== undefined) for (const key of puts) expected[key] = (expected[key] as number) + 1;
+    const { puts } = unanswered.get(idOf(connection, number)) as Call;
+    unanswered.delete(idOf(connection, number));
+    if (puts === undefined) return;
+    revision++;
+    for (const key of puts) expected[key] = (expected[key] as number) + 1;
   };
   const samples = { all: 0, wrong: 0 };
   const onSample = (connection: number, number: number, answer: Buffer): void => {
     samples.all++;
-    if (callOf(connection, number).isRight?.(answer) === false) samples.wrong++;
+    if (unanswered.get(idOf(connection, number))?.isRight?.(answer) === false) samples.wrong++;
   };
-  await keepInFlight({ store, isStream, pace, request: callOf, onAnswer, onSample }, meter);
-  const faults = await checkVersions(store, NAMES, expected);
+  await keepInFlight({ store, isStream, pace, request, onAnswer, onSample }, meter);
+  const faults = [...(await checkRevisions(store, revision)), ...(await checkVersions(store, checked, expected))];
   return samples.wrong === 0 ? faults : [...faults, `${samples.wrong} of ${samples.all} sampled answers are wrong`];
+}
+
+interface Proposing {
+  readonly tls?: TlsFiles | undefined;
+  readonly valueBytes?: number;
 }
 
 /** Keeps 1,000 unary proposals in flight, spread over the proposers. Resolves with what each connection proposed, for `Target.verify`. */
@@ -206,10 +229,11 @@ export async function proposeLoad(
   proposers: readonly string[],
   log: string,
   meter: Meter,
-  tls?: TlsFiles,
+  { tls, valueBytes = VALUE.length }: Proposing = {},
 ): Promise<Claimed[]> {
-  const { path, framed: template } = proposalOf(log, VALUE);
-  const valueAt = template.indexOf(VALUE);
+  const value = Buffer.alloc(valueBytes, 'a');
+  const { path, framed: template } = proposalOf(log, value);
+  const valueAt = template.indexOf(value);
   const request = (connection: number, number: number): Request => {
     const bytes = Buffer.from(template);
     markValue(bytes, valueAt, connection, number);
@@ -236,14 +260,18 @@ async function keepInFlight(
   { store, isStream, pace, request, onAnswer, onSample }: Calls,
   meter: Meter,
 ): Promise<number[]> {
-  const count = typeof pace === 'number' ? Math.min(CONNECTIONS, pace) : 1;
+  // A single client, or a steady one, has a connection to each member, and calls them in turn.
+  const isInTurn = typeof pace !== 'number' || pace === 1;
+  const count = isInTurn ? store.addresses.length : Math.min(CONNECTIONS, pace);
   const all: LoadConnection[] = [];
+  let turns = 0;
+  const callNext = (): void => all[turns++ % count]?.add(1);
   const open = (connection: number, onEnd: (error: Error) => void): LoadConnection => {
     const began = new Map<number, number>();
     const load = {
       ...reach(store, connection),
       isStream,
-      ...(typeof pace === 'number' ? { inFlight: pace / count } : { inFlight: 0, calls: 0 }),
+      ...(isInTurn ? { inFlight: 0, calls: 0 } : { inFlight: pace / count }),
       request: (number: number) => {
         began.set(number, performance.now());
         return request(connection, number);
@@ -252,6 +280,7 @@ async function keepInFlight(
         meter.answered(performance.now() - (began.get(number) as number));
         began.delete(number);
         onAnswer?.(connection, number);
+        if (pace === 1) callNext();
       },
       onSample: (number: number, answer: Buffer) => onSample?.(connection, number, answer),
     };
@@ -259,7 +288,8 @@ async function keepInFlight(
   };
   const startedAt = performance.now();
   const addDue = (perSecond: number): void => {
-    for (const each of all) each.add(Math.floor((perSecond * (performance.now() - startedAt)) / 1_000) - each.begun);
+    const due = Math.floor((perSecond * (performance.now() - startedAt)) / 1_000);
+    while (turns < due) callNext();
   };
   const pacing = typeof pace === 'number' ? undefined : setInterval(addDue, PACE_MS, pace.perSecond);
   const run = async (): Promise<void> => {
@@ -270,6 +300,7 @@ async function keepInFlight(
   try {
     await new Promise<void>((resolve, reject) => {
       for (let i = 0; i < count; i++) all.push(open(i, reject));
+      if (pace === 1) callNext();
       run().then(resolve, reject);
     });
     return all.map(({ answers }) => answers);
@@ -287,7 +318,7 @@ export async function streamLoad(
   proposers: readonly string[],
   log: string,
   meter: Meter,
-  tls?: TlsFiles,
+  { tls, valueBytes = VALUE.length }: Proposing = {},
 ): Promise<Claimed[]> {
   const client = connect({ proposers, tls, timeoutMs: CALL.timeoutMs });
   try {
@@ -297,7 +328,7 @@ export async function streamLoad(
       await meter.hold();
       for (const stream of streams) stream.stop();
     };
-    const [claimed] = await Promise.all([Promise.all(streams.map((stream) => stream.run())), hold()]);
+    const [claimed] = await Promise.all([Promise.all(streams.map((stream) => stream.run(valueBytes))), hold()]);
     return claimed;
   } finally {
     client.close();
@@ -334,10 +365,10 @@ class FullStream {
     this.#isStopped = true;
   }
 
-  async run(): Promise<Claimed> {
+  async run(valueBytes: number): Promise<Claimed> {
     let proposed = 0;
     while (!this.#isStopped) {
-      const value = makeValue(this.#worker, proposed++, VALUE_BYTES);
+      const value = makeValue(this.#worker, proposed++, valueBytes);
       if (!this.#stream.tryWrite(value)) await this.#stream.write([value]);
       this.#began[proposed % RING] = performance.now();
     }
@@ -347,8 +378,9 @@ class FullStream {
 }
 
 /** One writer, who waits until every watcher has heard of the change. Resolves with a fault if a watcher hears of one twice, or not within 30 s. */
-export async function watchersLoad(store: Store, meter: Meter): Promise<string[]> {
+export async function watchersLoad(store: Store, meter: Meter, valueBytes = VALUE.length): Promise<string[]> {
   const key = Buffer.from('watched');
+  const put = putOf(key, Buffer.alloc(valueBytes, 'a'));
   const value = WatchCreateRequest.fromPartial({ key });
   const request = requestOf(WatchService.watch, { requestUnion: { $case: 'createRequest', value } });
   const all: LoadConnection[] = [];
@@ -380,7 +412,7 @@ export async function watchersLoad(store: Store, meter: Meter): Promise<string[]
     const written = at(store.addresses[0] ?? '', store.tls, async (member) => {
       for (; !writer.isOver; writer.changes++) {
         const began = performance.now();
-        await Promise.all([heard(), member.unary(KVService.put, putOf(key), CALL)]);
+        await Promise.all([heard(), member.unary(KVService.put, put, CALL)]);
         meter.answered(performance.now() - began);
       }
     });

@@ -17,7 +17,7 @@ import { measureCopy } from './copy.ts';
 import { KEPT, measureDisks } from './disks.ts';
 import { measureFailover } from './failover.ts';
 import { measureFast } from './fast.ts';
-import { compareLines, comparePlot } from './goals.ts';
+import { compareLines, comparePlot } from './compare-report.ts';
 import { measureKeys } from './keys.ts';
 import { measureMemory } from './memory.ts';
 import { HELP, noCase, readOptions } from './options.ts';

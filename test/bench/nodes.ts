@@ -24,7 +24,7 @@ const READY_MS_MAX = 300_000;
 const MAIN = fileURLToPath(new URL('../../services/node/main.js', import.meta.url));
 
 /** In an empty folder. Resolves when they are ready; if it throws, nothing runs. */
-export async function startNodes(data: string, hasTls: boolean, signal: AbortSignal): Promise<Members> {
+export async function startNodes(data: string, hasTls: boolean, quota: string, signal: AbortSignal): Promise<Members> {
   const { base, release } = await claimPortBase();
   const members = layout({ acceptors: 3, proposers: 3, learners: 3 }, base, data);
   const ofRole = (role: Role): Member[] => members.filter((each) => each.role === role);
@@ -46,7 +46,7 @@ export async function startNodes(data: string, hasTls: boolean, signal: AbortSig
   };
   try {
     if (hasTls) await certify(data, CLUSTER, members);
-    for (const member of members) writeSettings(member, members, data, secret);
+    for (const member of members) writeSettings(member, members, data, secret, quota);
     for (const each of nodes) each.start();
     const acceptors = new Map(ofRole('acceptor').map(({ id, grpc }) => [id, grpc]));
     await Promise.all([createCluster(CLUSTER, acceptors, { tls, secret }), ready()]);
@@ -84,7 +84,13 @@ function nodeOf(learner: Member, data: string, ca: string | undefined): RoleProc
 }
 
 /** Without a secret, it has TLS. */
-function writeSettings(member: Member, all: readonly Member[], data: string, secret: string | undefined): void {
+function writeSettings(
+  member: Member,
+  all: readonly Member[],
+  data: string,
+  secret: string | undefined,
+  quota: string,
+): void {
   const listOf = (role: Role): string =>
     all.flatMap((each) => (each.role === role ? `${each.id}=${each.grpc}` : [])).join();
   const variables = Object.entries({
@@ -92,7 +98,7 @@ function writeSettings(member: Member, all: readonly Member[], data: string, sec
     SYNOD_ID: String(member.id),
     SYNOD_LISTEN: member.grpc,
     ...Object.fromEntries(ROLES.map((role) => [`SYNOD_${role.toUpperCase()}S`, listOf(role)])),
-    ...(member.etcd !== undefined && { SYNOD_ETCD_LISTEN: member.etcd }),
+    ...(member.etcd !== undefined && { SYNOD_ETCD_LISTEN: member.etcd, SYNOD_STORE_QUOTA: quota }),
     ...(secret === undefined ? tlsVariables(filesFor(data, member)) : { SYNOD_SECRET: secret }),
   });
   const folder = folderOf(member, data);

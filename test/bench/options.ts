@@ -59,8 +59,10 @@ export interface BenchOptions {
   readonly tls: boolean;
   /** Compare run: Synod as three hosts, each one process. */
   readonly node: boolean;
-  /** Compare run: only puts and gets, and from h2load. */
-  readonly h2load: boolean;
+  /** Compare run: who makes the puts. `etcd` is its tools/benchmark. */
+  readonly generator: 'own' | 'etcd';
+  /** Compare run: the keys that puts and gets pick from. */
+  readonly keys: number;
 }
 
 export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | backup | scale | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
@@ -78,15 +80,16 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   scale            instead: what more learners, acceptors and stores give and cost; --only learners, roles or stores
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
-  compare          instead: Synod beside a real etcd of three members, goal by goal, as Markdown and as a plot
+  compare          instead: Synod beside a real etcd of three members, as Markdown and as a plot
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1, or 0.5 with --quick)
+  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 0.5 with --quick)
   --warm-up N      seconds of load before that (default 5; 1 with --quick; compare: 2, or 1 with --quick)
   --first-warm-up N  compare: seconds of puts before the first case (default 10; 3 with --quick); etcd gets a tenth of each warm-up
   --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; memory: "values", "puts")
-                   compare: put 1, put 10, put 100, put 1000, get 1, get 100, get 1000, txn, list, pages, delete, renewals, watchers,
-                   Propose, ProposeStream, steady, idle, ready, gap killed, gap vanished; such as "^put 10$|gap"
-  --quick          64 B only, one second each, one failover; compare: one pair for each goal, without the gaps
+                   compare: put 1, put 10, put 100, put 1000, 10KB, 300KB, ten puts, txn, get 1, get 100, get 1000, list, pages,
+                   delete, renewals, watchers, Propose, ProposeStream, steady, idle, ready, gap killed, gap vanished;
+                   it is a regular expression, such as "^put 10$|gap"
+  --quick          64 B only, one second each, one failover; compare: one pair for each row, without the gaps
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
   --json           print the results as JSON instead of a table (not backup, scale, server)
   --out FILE       where the results go (default results/bench-TIME.json; not backup, scale, server)
@@ -108,14 +111,15 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --etcdutl PROGRAM  backup: also restore the same keys with this etcdutl, from synodctl snapshot save --format etcd
   --tls            compare: mutual TLS on both sides, for clients and between members
   --node           compare: Synod as three hosts, each one synod node with all roles; idle also has the memory of a host
-  --h2load         compare: only puts and gets, made by h2load, a generator that is not Synod's
+  --generator WHO  compare: own, or etcd: its tools/benchmark, which Go builds, makes the rows of puts (default own)
+  --keys N         compare: the keys that puts and gets pick from (default 200000)
 
 The exit code is 0 when every run counts: the log grew by exactly what was acknowledged. Speed never decides it.
 `;
 
-/** Defaults. A comparison has many cases, so each of its runs is short. */
+/** Defaults. */
 const OTHERS = { full: { seconds: 5, warmUp: 5, pairs: 6 }, quick: { seconds: 1, warmUp: 1, pairs: 6 } };
-const COMPARE = { full: { seconds: 1, warmUp: 2, pairs: 3 }, quick: { seconds: 0.5, warmUp: 1, pairs: 1 } };
+const COMPARE = { full: { seconds: 5, warmUp: 2, pairs: 3 }, quick: { seconds: 0.5, warmUp: 1, pairs: 1 } };
 
 /** Operations in one transaction, as a store allows by default. */
 const BATCH_MAX = 128;
@@ -150,7 +154,8 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       quick: flag,
       tls: flag,
       node: flag,
-      h2load: flag,
+      generator: text,
+      keys: text,
       json: flag,
       goals: flag,
       profile: flag,
@@ -171,10 +176,11 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       'INVALID_ARGUMENT',
       `${what} only prints tables: leave out --json and --out, and redirect its output`,
     );
-  const { quick = false, tls = false, node = false, h2load = false } = values;
-  if ((tls || node || h2load) && what !== 'compare')
-    throw new SynodError('INVALID_ARGUMENT', '--tls, --node and --h2load are flags of compare; see --help');
-  if (tls && h2load) throw new SynodError('INVALID_ARGUMENT', 'h2load shows no certificate: leave out --tls');
+  const { quick = false, tls = false, node = false, generator = 'own' } = values;
+  if ((tls || node || (values.generator ?? values.keys) !== undefined) && what !== 'compare')
+    throw new SynodError('INVALID_ARGUMENT', '--tls, --node, --generator and --keys are flags of compare; see --help');
+  if (generator !== 'own' && generator !== 'etcd')
+    throw new SynodError('INVALID_ARGUMENT', `--generator must be own or etcd, not ${JSON.stringify(generator)}`);
   const number = (name: string, given: string | undefined, preset: number, min: number, max = Infinity): number => {
     const value = given === undefined ? preset : Number(given);
     if (Number.isFinite(value) && value >= min && value <= max) return value;
@@ -215,7 +221,8 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     megabytes: number('megabytes', values.megabytes, quick ? 20 : 1_000, 1, 1_800),
     tls,
     node,
-    h2load,
+    generator,
+    keys: Math.floor(number('keys', values.keys, 200_000, 1_000, 10_000_000)),
   };
 }
 

@@ -5,7 +5,7 @@ import type { CopyResult } from './copy.ts';
 import type { DisksResult } from './disks.ts';
 import type { Failover } from './failover.ts';
 import { MODES } from './fast.ts';
-import type { CompareResult } from './goals.ts';
+import type { CompareResult } from './compare-report.ts';
 import { median } from './histogram.ts';
 import type { Contention, FastResult, Mode } from './fast.ts';
 import type { KeysResult } from './keys.ts';

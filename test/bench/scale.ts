@@ -9,7 +9,7 @@ import { processIo } from '../../services/cli/io.ts';
 import { run as runSynodctl } from '../../services/cli/program.ts';
 import { faults } from '../../shared/client/faults.ts';
 import { storeLog } from '../../shared/kv/log.ts';
-import { markdown } from './goals.ts';
+import { markdown } from './compare-report.ts';
 import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { GETS, PUTS, putsOf, Store, underCalls, underWatches } from './scale-load.ts';

@@ -16,14 +16,14 @@ import type { Connection } from '../../shared/rpc/connection.ts';
 import { storeLog } from '../../shared/kv/log.ts';
 import { KVService, MaintenanceService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../support/cluster.ts';
-import { buildServer, Etcd, etcdTools } from '../support/etcd.ts';
+import { buildBenchmark, buildServer, Etcd, etcdTools } from '../support/etcd.ts';
 import { startNodes } from './nodes.ts';
 import type { Members } from './nodes.ts';
 import { Target } from './target.ts';
 
 /** Where the API of etcd is served. */
 export interface Store {
-  /** The first one is the best for a single caller: of etcd, its leader. */
+  /** The first one is the best for a single call: of etcd, its leader. */
   readonly addresses: readonly string[];
   /** The files of a client. Default: no TLS. */
   readonly tls?: TlsFiles | undefined;
@@ -63,13 +63,15 @@ export interface EtcdProgram {
 }
 
 export const CALL = { timeoutMs: 60_000 };
+/** The quota of both sides. Nothing is compacted, and the runs with large values write more than the default of 2 GiB. */
+const QUOTA_GIB = 32;
 
 /**
  * The program that was given, or else the version of test/etcd/go, which Go builds into a cache folder. Go leaves a program there alone
  * if it is up to date. Throws FAILED_PRECONDITION without Go, and if the program is no etcd.
  */
 export function etcdProgram(given: string | undefined, say: (line: string) => void): EtcdProgram {
-  const path = given ?? build(say);
+  const path = given ?? build(buildServer, 'etcd', ', or name an installed etcd with --etcd PROGRAM', say);
   const { error, output } = spawnSync(path, ['--version'], { encoding: 'utf8' });
   const version = /etcd Version: (\S+)/.exec(String(output))?.[1];
   if (version !== undefined) return { path, version };
@@ -79,29 +81,34 @@ export function etcdProgram(given: string | undefined, say: (line: string) => vo
   );
 }
 
-function build(say: (line: string) => void): string {
+/** etcd's load generator, built in the same way. */
+export function benchmarkProgram(say: (line: string) => void): string {
+  return build(buildBenchmark, "etcd's benchmark", ', or leave out --generator etcd', say);
+}
+
+function build(builder: typeof buildServer, what: string, otherwise: string, say: (line: string) => void): string {
   const { missing } = etcdTools();
   if (missing !== undefined)
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `etcd cannot be built without Go. Install ${missing}, or name an installed etcd with --etcd PROGRAM.`,
-    );
+    throw new SynodError('FAILED_PRECONDITION', `${what} cannot be built without Go. Install ${missing}${otherwise}.`);
   // Compiled, this file is dist/test/bench/sides.js.
   const root = fileURLToPath(new URL('../../../', import.meta.url));
   const cache = join(root, 'node_modules', '.cache', 'synod');
   mkdirSync(cache, { recursive: true });
-  say('Building etcd unless it is up to date; the first time takes minutes …');
-  return buildServer(cache, join(root, 'test', 'etcd', 'go'));
+  say(`Building ${what} unless it is up to date; the first time takes minutes …`);
+  return builder(cache, join(root, 'test', 'etcd', 'go'));
 }
 
 /** Three acceptors, two proposers and three learners, in an empty folder. */
 export function startSynod(data: string, tls: boolean, signal: AbortSignal): Promise<Started<Cluster>> {
-  return started(() => startCluster({ data, portBase: 'free', learners: 3, restart: false, tls, signal }));
+  const roleArguments = { learner: ['--store-quota', `${QUOTA_GIB}GiB`] };
+  return started(() =>
+    startCluster({ data, portBase: 'free', learners: 3, roleArguments, restart: false, tls, signal }),
+  );
 }
 
 /** Three nodes, in an empty folder. */
 export function startHosts(data: string, tls: boolean, signal: AbortSignal): Promise<Started> {
-  return started(() => startNodes(data, tls, signal));
+  return started(() => startNodes(data, tls, `${QUOTA_GIB}GiB`, signal));
 }
 
 async function started<C extends Members>(start: () => Promise<C>): Promise<Started<C>> {
@@ -123,7 +130,8 @@ export async function startEtcd(program: string, data: string, tls: boolean): Pr
   const member = { role: 'learner', id: 1 } as const;
   if (tls) await certify(data, 'etcd', [member]);
   const { ports, release } = await claimPortBase();
-  const etcd = await Etcd.start(program, data, ports, true, tls ? filesFor(data, member) : undefined).catch(
+  const flags = [`--quota-backend-bytes=${QUOTA_GIB * 2 ** 30}`];
+  const etcd = await Etcd.start(program, data, ports, true, tls ? filesFor(data, member) : undefined, flags).catch(
     async (error: unknown) => {
       await release();
       throw error;

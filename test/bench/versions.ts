@@ -1,4 +1,4 @@
-/** Whether each acknowledged put took effect once: the version of a key counts its puts. */
+/** Whether each acknowledged put took effect once: the version of a key counts its puts, and the revision all writes. */
 import { SynodError } from '../../shared/base/errors.ts';
 import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -18,13 +18,17 @@ export async function read(address: string, request: RangeRequest, tls: Store['t
     }
 }
 
-/** How often each of the keys was put, by one linearizable read from the least to the greatest. 0 for a key that is not there. */
+/** How often each of the keys was put, by one linearizable read from the least to the greatest. 0 for a key that is not there. A key has one character for each byte. */
 export async function versionsAt(address: string, keys: readonly string[], tls?: Store['tls']): Promise<number[]> {
+  if (keys.length === 0) return [];
   const sorted = keys.toSorted();
-  const range = { key: Buffer.from(sorted[0] ?? ''), rangeEnd: Buffer.from(`${sorted.at(-1) ?? ''}\0`) };
+  const range = {
+    key: Buffer.from(sorted[0] ?? '', 'latin1'),
+    rangeEnd: Buffer.from(`${sorted.at(-1) ?? ''}\0`, 'latin1'),
+  };
   const request = RangeRequest.fromPartial({ ...range, keysOnly: true });
   const { kvs } = await read(address, request, tls);
-  const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString(), Number(version)]));
+  const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString('latin1'), Number(version)]));
   return keys.map((key) => versions.get(key) ?? 0);
 }
 
@@ -37,6 +41,17 @@ export async function checkVersions(
   const faults = addresses.map(async (address) =>
     versionFaults(expected, await versionsAt(address, keys, tls), address),
   );
+  return (await Promise.all(faults)).flat();
+}
+
+export async function revisionAt(address: string, tls: Store['tls']): Promise<number> {
+  const { header } = await read(address, RangeRequest.fromPartial({ key: Buffer.of(0), countOnly: true }), tls);
+  return Number(header?.revision);
+}
+
+/** Names each member whose revision is not the one that the acknowledged writes lead to. */
+export async function checkRevisions({ addresses, tls }: Store, expected: number): Promise<string[]> {
+  const faults = addresses.map(async (address) => versionFaults([expected], [await revisionAt(address, tls)], address));
   return (await Promise.all(faults)).flat();
 }
 

@@ -41,6 +41,11 @@ export function buildEtcdutl(folder: string, source = SOURCE): string {
   return build('go.etcd.io/etcd/etcdutl/v3', join(folder, 'etcdutl'), source);
 }
 
+/** Builds etcd's load generator, and returns its path. */
+export function buildBenchmark(folder: string, source: string): string {
+  return build('go.etcd.io/etcd/v3/tools/benchmark', join(folder, 'benchmark'), source);
+}
+
 function build(name: string, path: string, source: string): string {
   runOrThrow('go', ['build', '-o', path, name], { cwd: source, env: { ...process.env, CGO_ENABLED: '0' } });
   return path;
@@ -70,6 +75,7 @@ export class Etcd {
     ports: readonly number[],
     syncs = false,
     tls?: Required<TlsFiles>,
+    flags: readonly string[] = [],
   ): Promise<Etcd> {
     const url = (at: number): string => `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${ports[at]}`;
     const pages = [0, 1, 2].map((id) => `http://127.0.0.1:${ports[tls === undefined ? id : 6 + id]}`);
@@ -81,7 +87,7 @@ export class Etcd {
       const rest = ['--initial-cluster', all, '--log-level', 'fatal', ...(syncs ? [] : ['--unsafe-no-fsync'])];
       // Where one port with TLS serves both gRPC and pages, etcd answers gRPC with a slower server.
       const secured = tls === undefined ? [] : [...tlsFlags(tls), `--listen-client-http-urls=${pages[id]}`];
-      return spawn(program, [...own, ...clients, ...peers, ...rest, ...secured], { stdio: 'ignore' });
+      return spawn(program, [...own, ...clients, ...peers, ...rest, ...secured, ...flags], { stdio: 'ignore' });
     });
     const etcd = new Etcd(
       ports.slice(0, 3).map((port) => `127.0.0.1:${port}`),

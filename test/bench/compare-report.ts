@@ -1,5 +1,6 @@
-/** What Synod aims for beside etcd, and the results of `bench compare` as Markdown and as a plot. */
+/** The results of `bench compare` as Markdown and as a plot. */
 import { median } from './histogram.ts';
+import { KEY_BYTES, VALUE_BYTES } from './key-space.ts';
 import { plot } from './plot.ts';
 import type { Panel } from './plot.ts';
 import { count, mib, ms } from './report.ts';
@@ -25,6 +26,8 @@ export interface Run extends Figures {
 /** The runs of one case. Those at the same place of `synod` and `etcd` are a pair. */
 export interface Pairs {
   readonly name: string;
+  /** Whether etcd's tools/benchmark has made the calls. */
+  readonly byEtcdTool?: boolean;
   readonly synod: readonly Figures[];
   readonly etcd: readonly Figures[];
   /** Of all its runs, and of its warm-up. */
@@ -37,41 +40,41 @@ export interface CompareResult {
   readonly pairs: number;
   readonly tls: boolean;
   readonly node: boolean;
-  readonly h2load: boolean;
+  readonly keys: number;
   readonly cases: readonly Pairs[];
 }
 
-/**
- * `≥`: the ratio is one of speeds, so of times it is etcd's to Synod's. `≤`: it is Synod's figure to etcd's.
- * `itself ≤`: the limits are for Synod's figure, and not for the ratio.
- */
-type Bound = '≥' | '≤' | 'itself ≤';
-type Goal = readonly [work: string, name: string, of: keyof Figures, bound: Bound, must: number | null, goal: number];
+/** A ratio is Synod's figure divided by etcd's. In a row of `speed` it is the reverse, since its figures are times. */
+type Row = readonly [work: string, name: string, of: keyof Figures, ratio?: 'speed'];
 
-const GOALS: readonly Goal[] = [
-  ['put, one client: latency', 'put 1', 'meanMs', '≤', 1.5, 1],
-  ['puts, 10 in flight', 'put 10', 'perSecond', '≥', 1, 2],
-  ['puts, 100 in flight', 'put 100', 'perSecond', '≥', 1.5, 2],
-  ['puts, 100 in flight: p99', 'put 100', 'p99Ms', '≤', null, 1],
-  ['puts, 1,000 in flight', 'put 1000', 'perSecond', '≥', 1.5, 2],
-  ['puts, 1,000 in flight: p99', 'put 1000', 'p99Ms', '≤', null, 1],
-  ['`Txn` on `mod_revision`, 4 KB, 100 in flight', 'txn', 'perSecond', '≥', 1.2, 2],
-  ['linearizable gets, one client', 'get 1', 'perSecond', '≥', 1, 1.2],
-  ['linearizable gets, 1,000 in flight', 'get 1000', 'perSecond', '≥', 1.5, 2.5],
-  ['list of 100,000 keys, whole: speed', 'list', 'meanMs', '≥', 1, 2],
-  ['list of 100,000 keys, in pages of 500: speed', 'pages', 'meanMs', '≥', 1, 2],
-  ['delete of 100,000 keys: speed', 'delete', 'meanMs', '≥', 0.7, 1],
-  ['renewals of 20,000 leases', 'renewals', 'perSecond', '≥', 0.5, 1],
-  ['events to 1,000 watchers', 'watchers', 'perSecond', '≥', 1.2, 2],
-  ["`Propose`, beside etcd's puts", 'Propose', 'perSecond', '≥', 2.5, 4],
-  ["`ProposeStream`, beside etcd's puts", 'ProposeStream', 'perSecond', '≥', 8, 15],
-  ['processor time at 150 puts a second', 'steady', 'cores', '≤', 1.5, 1],
-  ['processor time when idle', 'idle', 'cores', '≤', 3, 1.5],
-  ['gap after `kill -9` of the leader', 'gap killed', 'meanMs', '≤', 0.063, 0.03],
-  ['gap after silence of the leader', 'gap vanished', 'meanMs', '≤', 0.5, 0.3],
-  ['memory when idle, proportional', 'idle', 'bytes', 'itself ≤', null, 228 * 2 ** 20],
-  ['memory of a host when idle, proportional', 'idle', 'hostBytes', 'itself ≤', null, 100e6],
-  ['time from the start to ready', 'ready', 'meanMs', 'itself ≤', null, 4_000],
+const ROWS: readonly Row[] = [
+  ['puts, one client', 'put 1', 'perSecond'],
+  ['puts, 10 clients', 'put 10', 'perSecond'],
+  ['puts, 100 clients', 'put 100', 'perSecond'],
+  ['puts, 100 clients: p99', 'put 100', 'p99Ms'],
+  ['puts, 1,000 clients', 'put 1000', 'perSecond'],
+  ['puts, 1,000 clients: p99', 'put 1000', 'p99Ms'],
+  ['puts of 10 KB, 100 clients', '10KB', 'perSecond'],
+  ['puts of 300 KB, 10 clients', '300KB', 'perSecond'],
+  ['`Txn` of ten puts, 100 clients', 'ten puts', 'perSecond'],
+  ['`Txn` on `mod_revision`, 4 KB, 100 clients', 'txn', 'perSecond'],
+  ['linearizable gets, one client', 'get 1', 'perSecond'],
+  ['linearizable gets, 100 clients', 'get 100', 'perSecond'],
+  ['linearizable gets, 1,000 clients', 'get 1000', 'perSecond'],
+  ['list of 100,000 keys, whole: speed', 'list', 'meanMs', 'speed'],
+  ['list of 100,000 keys, in pages of 500: speed', 'pages', 'meanMs', 'speed'],
+  ['delete of 100,000 keys: speed', 'delete', 'meanMs', 'speed'],
+  ['renewals of 20,000 leases', 'renewals', 'perSecond'],
+  ['events to 1,000 watchers', 'watchers', 'perSecond'],
+  ["`Propose`, beside etcd's puts", 'Propose', 'perSecond'],
+  ["`ProposeStream`, beside etcd's puts", 'ProposeStream', 'perSecond'],
+  ['processor time at 150 puts a second', 'steady', 'cores'],
+  ['processor time when idle', 'idle', 'cores'],
+  ['gap after `kill -9` of the leader', 'gap killed', 'meanMs'],
+  ['gap after silence of the leader', 'gap vanished', 'meanMs'],
+  ['memory when idle, proportional', 'idle', 'bytes'],
+  ['memory of a host when idle, proportional', 'idle', 'hostBytes'],
+  ['time from the start to ready', 'ready', 'meanMs'],
 ];
 
 const TEXTS: Readonly<Record<keyof Figures, (figure: number) => string>> = {
@@ -84,34 +87,27 @@ const TEXTS: Readonly<Record<keyof Figures, (figure: number) => string>> = {
   hostBytes: mib,
 };
 
-/** A row for each goal that was measured: work, must, goal, both medians, the ratio and its range, and the verdict. */
-export function goalRows(cases: readonly Pairs[]): string[][] {
-  return GOALS.flatMap((goal) => {
-    const [, name, of] = goal;
+/** The rows that were measured: work, both medians, the ratio and its range, and which way is better. */
+export function compareRows(cases: readonly Pairs[]): string[][] {
+  return ROWS.flatMap((row) => {
+    const [, name, of] = row;
     const pairs = cases.find((each) => each.name === name);
-    return pairs?.synod[0]?.[of] === undefined ? [] : [rowOf(goal, pairs)];
+    return pairs?.synod[0]?.[of] === undefined ? [] : [formatRow(row, pairs)];
   });
 }
 
-function rowOf([work, , of, bound, must, goal]: Goal, pairs: Pairs): string[] {
+function formatRow([work, , of, kind]: Row, pairs: Pairs): string[] {
   const [synod, etcd] = [figuresOf(pairs.synod, of), figuresOf(pairs.etcd, of)];
-  const isInverse = bound === '≥' && of !== 'perSecond';
-  const ratios = synod.map((own, pair) => (isInverse ? (etcd[pair] ?? NaN) / own : own / (etcd[pair] ?? NaN)));
-  const judged = median(bound === 'itself ≤' ? synod : ratios);
-  const reaches = (limit: number): boolean => (bound === '≥' ? judged >= limit : judged <= limit);
-  const limitText = (limit: number): string => (bound === 'itself ≤' ? `≤ ${TEXTS[of](limit)}` : `${bound} ${limit}`);
+  const ratios = synod.map((own, pair) => (kind === 'speed' ? (etcd[pair] ?? NaN) / own : own / (etcd[pair] ?? NaN)));
   const ratioText = (ratio: number): string => ratio.toFixed(ratio < 0.1 ? 3 : 2);
-  const missed = must === null || reaches(must) ? 'goal missed' : '**must missed**';
-  const verdict = reaches(goal) ? 'goal reached' : missed;
+  const counts = pairs.faults.length === 0;
   return [
-    work,
-    must === null ? '' : limitText(must),
-    limitText(goal),
+    pairs.byEtcdTool === true ? `${work} †` : work,
     TEXTS[of](median(synod)),
     TEXTS[of](median(etcd)),
-    ratioText(median(ratios)),
-    `${ratioText(Math.min(...ratios))} – ${ratioText(Math.max(...ratios))}`,
-    pairs.faults.length === 0 ? verdict : '**does not count**',
+    counts ? ratioText(median(ratios)) : '**does not count**',
+    counts ? `${ratioText(Math.min(...ratios))} – ${ratioText(Math.max(...ratios))}` : '',
+    of === 'perSecond' || kind === 'speed' ? 'higher' : 'lower',
   ];
 }
 
@@ -119,18 +115,18 @@ function figuresOf(runs: readonly Figures[], of: keyof Figures): number[] {
   return runs.map((run) => run[of] ?? NaN);
 }
 
-export function compareLines({ etcdVersion, seconds, pairs, tls, node, h2load, cases }: CompareResult): string[] {
+export function compareLines({ etcdVersion, seconds, pairs, tls, node, keys, cases }: CompareResult): string[] {
   const shape = node ? 'three hosts, each one `synod node`' : 'three acceptors, two proposers, three learners';
   return [
     `Synod (${shape}) beside etcd ${etcdVersion} (three members), ` +
-      `${tls ? 'with mutual TLS for clients and members' : 'without TLS'}, with values of 64 B. ` +
-      (h2load ? 'The calls come from h2load, all to one key. ' : 'Puts and gets go round 1,000 keys. ') +
+      `${tls ? 'with mutual TLS for clients and members' : 'without TLS'}, on ${count(keys)} keys of ${KEY_BYTES} B with values of ${VALUE_BYTES} B. ` +
       (pairs === 1
-        ? `One pair of runs of ${seconds} s: the figures are rough, so do not rely on the verdicts.`
+        ? `One pair of runs of ${seconds} s: the figures are rough.`
         : `Medians of ${pairs} pairs of runs of ${seconds} s; a ratio is the median of the pairs' ratios.`),
     '',
-    ...markdown(['work', 'must', 'goal', 'Synod', 'etcd', 'ratio', 'range', 'verdict'], goalRows(cases)),
+    ...markdown(['work', 'Synod', 'etcd', 'ratio', 'range', 'better is'], compareRows(cases)),
     '',
+    ...(cases.some(({ byEtcdTool }) => byEtcdTool) ? ["† The calls come from etcd's `tools/benchmark`."] : []),
     "`Propose` and etcd's puts have 1,000 calls in flight; `ProposeStream` is 8 streams with up to 1,024 values in flight each.",
     `A gap is the time without an acknowledged put: Synod loses ${node ? 'the host of ' : ''}its leading proposer, etcd its leading member.`,
     'Gaps, idle figures and the time until each member has answered a put are of new clusters, one at a time.',
@@ -148,7 +144,9 @@ export function markdown(head: readonly string[], rows: readonly (readonly strin
 /** Throughput against latency of puts and of gets, with a point for each number of calls in flight. Undefined if neither was measured. */
 export function comparePlot({ cases }: CompareResult): string | undefined {
   const panels = (['put', 'get'] as const).flatMap((call) => {
-    const own = cases.filter(({ name, synod }) => name.startsWith(`${call} `) && synod[0]?.p50Ms !== undefined);
+    const own = cases.filter(
+      ({ name, synod }) => new RegExp(`^${call} \\d+$`).test(name) && synod[0]?.p50Ms !== undefined,
+    );
     own.sort((a, b) => inFlightOf(a) - inFlightOf(b));
     const title = `${call === 'get' ? 'linearizable get' : call}: ${own.map(inFlightOf).join(', ')} in flight`;
     return own.length === 0 ? [] : [panelOf(title, own, 'p50Ms'), panelOf(title, own, 'p99Ms')];

@@ -1,9 +1,11 @@
-// Goal: `npm run bench -- compare` calls a goal reached only if it is, and misses no lost write. Method: figures whose verdicts are known.
+// Goal: `npm run bench -- compare` reports the ratios that it measured, and misses no lost write. Method: known figures.
 import { describe, expect, test } from '@jest/globals';
 import { KVService, LeaseService, RangeResponse, TxnResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { isPage } from './bulk.ts';
-import { compareLines, comparePlot, goalRows } from './goals.ts';
-import type { CompareResult, Figures, Pairs } from './goals.ts';
+import { compareLines, comparePlot, compareRows } from './compare-report.ts';
+import type { CompareResult, Figures, Pairs } from './compare-report.ts';
+import { parseReport } from './etcd-benchmark.ts';
+import { keyOf, KeySpace } from './key-space.ts';
 import { getOf, KEYS, renewalOf, updateOf } from './loads.ts';
 import { isBounded } from './report.ts';
 import { differences } from './target.ts';
@@ -25,51 +27,80 @@ const resultOf = (cases: Pairs[]): CompareResult => ({
   pairs: 3,
   tls: false,
   node: false,
-  h2load: false,
+  keys: 200_000,
   cases,
 });
-const verdicts = (pairs: Pairs): unknown[] => goalRows([pairs]).map((row) => row.at(-1));
+const ratios = (pairs: Pairs): string[] => compareRows([pairs]).map((row) => `${row[3]} ${row[5]}`);
 
-describe('the table of goals', () => {
-  test('has must and goal, both medians, the median and the range of the ratios, and the verdict', () => {
+describe('the table', () => {
+  test('has both medians, and the median and the range of the ratios', () => {
     expect(compareLines(resultOf([puts(10, rates(1_400, 3_000, 1_500))])).slice(2, 5)).toEqual([
-      '| work               | must | goal | Synod   | etcd    | ratio | range       | verdict     |',
-      '| ------------------ | ---- | ---- | ------- | ------- | ----- | ----------- | ----------- |',
-      '| puts, 10 in flight | ≥ 1  | ≥ 2  | 1,500/s | 1,000/s | 1.50  | 1.40 – 3.00 | goal missed |',
+      '| work             | Synod   | etcd    | ratio | range       | better is |',
+      '| ---------------- | ------- | ------- | ----- | ----------- | --------- |',
+      '| puts, 10 clients | 1,500/s | 1,000/s | 1.50  | 1.40 – 3.00 | higher    |',
     ]);
-  });
-
-  test('judges by the median, however good one pair was', () => {
-    expect(verdicts(puts(10, rates(900, 9_000, 999)))).toEqual(['**must missed**']);
   });
 
   test('compares each run with the one of its pair', () => {
     const pairs = { ...puts(10, rates(200, 600, 700)), etcd: puts(10, rates(100, 1_000, 350)).synod };
-    expect(goalRows([pairs])[0]?.slice(5, 7)).toEqual(['2.00', '0.60 – 2.00']);
+    expect(compareRows([pairs])[0]?.slice(3, 5)).toEqual(['2.00', '0.60 – 2.00']);
   });
 
-  test('judges the p99 of 100 puts in flight apart from their rate', () => {
-    expect(verdicts(puts(100, [{ perSecond: 2_000, p99Ms: 11 }]))).toEqual(['goal reached', 'goal missed']);
-    expect(verdicts(puts(100, [{ p99Ms: 9 }]))).toEqual(['**must missed**', 'goal reached']);
-  });
-
-  test('judges one client alone by the mean', () => {
-    expect(verdicts(puts(1, [{ meanMs: 2, p50Ms: 3 }]))).toEqual(['goal reached']);
-    expect(verdicts(puts(1, [{ meanMs: 2.1, p50Ms: 1 }]))).toEqual(['goal missed']);
+  test('has the p99 of 100 clients apart from their rate', () => {
+    expect(ratios(puts(100, [{ perSecond: 2_000, p99Ms: 11 }]))).toEqual(['2.00 higher', '1.10 lower']);
   });
 
   test('takes a list in half the time as twice the speed', () => {
-    expect(goalRows([pairsOf('list', [{ meanMs: 1 }])])[0]?.slice(5)).toEqual(['2.00', '2.00 – 2.00', 'goal reached']);
-    expect(verdicts(pairsOf('list', [{ meanMs: 4 }]))).toEqual(['**must missed**']);
+    expect(ratios(pairsOf('list', [{ meanMs: 1 }]))).toEqual(['2.00 higher']);
   });
 
-  test('judges idle processor time by its ratio, and memory by its size', () => {
-    expect(verdicts(pairsOf('idle', [{ cores: 0.2, bytes: 228 * 2 ** 20 }]))).toEqual(['goal missed', 'goal reached']);
-    expect(verdicts(pairsOf('idle', [{ bytes: 229 * 2 ** 20 }]))).toEqual(['goal reached', 'goal missed']);
+  test('has no ratio for a run that lost a write', () => {
+    expect(ratios(pairsOf('put 10', rates(9_000), ['lost']))).toEqual(['**does not count** higher']);
+  });
+});
+
+describe('the keys', () => {
+  test("are those of etcd's benchmark, which writes their numbers with Go's binary.PutVarint", () => {
+    expect([0, 63, 64, 199_999].map((number) => keyOf(number).toString('hex'))).toEqual(
+      ['00', '7e', '8001', 'feb418'].map((hex) => hex.padEnd(80, '0')),
+    );
   });
 
-  test('reaches nothing with a run that lost a write', () => {
-    expect(verdicts(pairsOf('put 10', rates(9_000), ['lost']))).toEqual(['**does not count**']);
+  test('of a transaction differ, and those that are checked are counted', () => {
+    const { next, checked } = new KeySpace(65).puts(256, 65);
+    const { framed, puts: counted } = next(0, 0);
+    const keys = KVService.txn
+      .requestDeserialize(framed.subarray(5))
+      .success.map(({ request }) => (request?.$case === 'requestPut' ? Buffer.from(request.value.key) : Buffer.of()));
+    const all = Array.from({ length: 65 }, (_, number) => keyOf(number));
+    expect(new Set(keys)).toEqual(new Set(all));
+    expect([checked, counted]).toEqual([[keyOf(64).toString('latin1')], [0]]);
+  });
+});
+
+describe("the report of etcd's benchmark", () => {
+  const summary = '\nSummary:\n  Total:\t5.25 secs.\n  Average:\t0.002 secs.\n  Requests/sec:\t1.2e+06\n';
+
+  test('gives the rate and the latencies', () => {
+    const latencies = '\nLatency distribution:\n  50% in 5e-04 secs.\n  99% in 0.01 secs.\n  99.9% in 0.5 secs.\n';
+    expect(parseReport(summary + latencies)).toEqual({
+      seconds: 5.25,
+      perSecond: 1_200_000,
+      meanMs: 2,
+      p50Ms: 0.5,
+      p99Ms: 10,
+      faults: [],
+    });
+  });
+
+  test('has a fault for failed calls, although the tool exits with 0', () => {
+    const errors = '\nError distribution:\n  [7]\tetcdserver: too many requests\n';
+    for (const text of [summary + errors, errors])
+      expect(parseReport(text).faults).toEqual(['7 calls failed: etcdserver: too many requests']);
+  });
+
+  test('is refused if it has no figures', () => {
+    expect(() => parseReport('Usage:')).toThrow('no summary');
   });
 });
 
@@ -116,8 +147,8 @@ describe('the check of answers', () => {
 
   test('takes from a list only its keys in order, with their values', () => {
     const [a, b] = ['many/000007', 'many/000008'].map((key) => ({
-      key: Buffer.from(key),
-      value: Buffer.alloc(64, 'a'),
+      key: Buffer.from(key.padEnd(40, '.')),
+      value: Buffer.alloc(256, 'a'),
     }));
     const answers = [[a!, b!], [a!], [b!, a!], [a!, b!, b!], [a!, { key: b!.key }]];
     expect(
