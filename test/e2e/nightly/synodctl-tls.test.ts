@@ -42,8 +42,8 @@ const LOGS: readonly Step[] = [
   ['operator', 'leader move orders 2', /proposer.2/],
   ['operator', 'log keep orders --slots 1000', /1,?000/],
   ['reader', 'log kept', /orders/],
-  ['operator', 'log trim orders --below 1', /orders/],
-  ['operator', 'log end primary', /primary/],
+  ['operator', 'log trim orders --below 1 --yes', /orders/],
+  ['operator', 'log end primary --yes', /primary/],
 ];
 
 const MACHINES: readonly Step[] = [
@@ -79,7 +79,7 @@ const STORES: readonly Step[] = [
   ['operator', 'snapshot restore $DIR/saved --endpoint $COPY', /1 key/],
   ['client', 'kv del greeting --endpoint $COPY', /1 key/],
   ['operator', 'import --replace --to $COPY --from $STORE $FROM_TLS', /1 key/],
-  ['operator', 'store delete copy', /copy/],
+  ['operator', 'store delete copy --yes', /copy/],
 ];
 
 const BACKUP: readonly Step[] = [

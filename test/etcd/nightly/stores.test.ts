@@ -167,7 +167,7 @@ test('what cannot be done changes nothing, and says why', async () => {
   for (const [args, why] of [
     [['create', 'default'], 'there is a store "default" already'],
     [['delete', 'default'], 'the default store cannot be deleted'],
-    [['set', 'nothing'], 'there is no store "nothing"'],
+    [['set', 'nothing', '--quota', 'none'], 'there is no store "nothing"'],
     [['create', 'No Name'], 'cannot be the name of a store'],
   ] as const)
     expect(await synodctl(harness.cluster.portBase, ['store', ...args])).toMatchObject({
