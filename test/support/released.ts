@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
+import { learnersIn } from '../../services/local/folder.ts';
 import { ROOT, main, scratch } from './cluster.ts';
 
 export const released = (name: string): string => join(ROOT, 'test/upgrade/released', name);
@@ -25,6 +26,7 @@ export class Folder {
     this.#cluster = await startCluster({
       data: this.data,
       portBase,
+      learners: learnersIn(this.data),
       restart: false,
       roleCommand: (role) => ({ command: process.execPath, arguments: [main(role)] }),
     });
