@@ -6,7 +6,7 @@
  *   {"set":"orders","keepRevisions":1000}     its limits; those that are not named are the settings of the learners
  *   {"delete":"orders"}                       its keys are gone for good
  *
- * Each command may name the state that its sender saw (`seen.ts`).
+ * Each command may name the state that its sender saw (`seen.ts`). The machine also takes the commands of `cluster-facts.ts`.
  *
  * A store has a number, which names its log and is never used again. Its port follows from that number, so old clients reach no new store
  * by accident. A store with the name or the port of a deleted one begins above the revisions of that one: clients that watched the old store
@@ -14,6 +14,8 @@
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
+import { parseFacts, readFacts, updateFacts } from './cluster-facts.ts';
+import type { ClusterFacts } from './cluster-facts.ts';
 import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';
 import { countWith, lateness, seenIn } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
@@ -66,7 +68,7 @@ export type StoresCommand = Seen & { readonly version?: number } & (
 export type StoresResult = { readonly store: StoreEntry } | { readonly refused: string } | Late;
 
 /** The answer to the only question, {}. `last`: the greatest number that a store ever had. */
-export interface StoresList {
+export interface StoresList extends ClusterFacts {
   readonly stores: readonly StoreEntry[];
   readonly last: number;
   /** For "seen". */
@@ -100,7 +102,8 @@ const PAST_KEY = encodeText('~');
 const deletedKey = (name: string): Uint8Array => encodeText(`~${name}`);
 
 export const stores: StateMachine = {
-  version: STORES_VERSION,
+  // Version 5 adds the facts about the cluster. Commands for stores still name STORES_VERSION.
+  version: 5,
 
   check(bytes) {
     requireFields(
@@ -108,12 +111,17 @@ export const stores: StateMachine = {
       ['create', 'port', ...LIMIT_FIELDS, 'seen'],
       ['set', ...LIMIT_FIELDS, 'seen'],
       ['delete', 'seen'],
+      ['backup'],
     );
+    const facts = parseFacts(bytes);
+    if (facts !== undefined) return encodeJson(facts);
     const command = readCommand(bytes);
     return encodeJson({ ...command, seen: command.seen ?? null, version: STORES_VERSION });
   },
 
   apply(bytes, rows) {
+    const facts = parseFacts(bytes);
+    if (facts !== undefined) return encodeJson(updateFacts(rows, facts));
     const command = readCommand(bytes);
     const before = pastIn(rows);
     const changes = countWith(command, before.changes);
@@ -142,7 +150,7 @@ export const stores: StateMachine = {
   read(bytes, rows) {
     requireFields(bytes);
     const { last, changes = 0 } = pastIn(rows);
-    return encodeJson({ stores: [...entriesIn(rows)], last, changes } satisfies StoresList);
+    return encodeJson({ stores: [...entriesIn(rows)], last, changes, ...readFacts(rows) } satisfies StoresList);
   },
 };
 

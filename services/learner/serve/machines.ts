@@ -3,6 +3,7 @@ import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { requireOperator } from '../../../shared/wire/rights.ts';
+import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { decodeJson, encodeJson, parseObject } from '../../../shared/machine/json.ts';
 import { endsEmpty, retention } from '../../../shared/machine/retention.ts';
@@ -189,8 +190,8 @@ export async function settle(
   timeoutMs: number,
   wallMs: () => number,
 ): Promise<Uint8Array> {
-  const wanted = decodeJson(command) as StoresCommand;
-  if ('set' in wanted) return command;
+  const wanted = decodeJson(command) as StoresCommand | ClusterFacts;
+  if (!('create' in wanted || 'delete' in wanted)) return command;
   await node.barrier.linearizable(STORES_LOG, Infinity, timeoutMs / 4);
   const { stores: known, last } = (await listOf(STORES_LOG)) as StoresList;
   if ('create' in wanted) {

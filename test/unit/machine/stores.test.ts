@@ -63,3 +63,21 @@ test('commands of 0.2.0 keep their results and rows; as they kept no names, any 
   ]);
   expect(execute({ create: 'a' })).toMatchObject({ store: { port: 30, from: 501 } });
 });
+
+test('facts about the cluster outlast changes of the stores, and are no store themselves', () => {
+  execute({ backup: 'expected' });
+  replay({ restoredAs: 'new' });
+  createAndDelete('a', 500);
+  const list = (): unknown => decodeJson(stores.read(encodeJson({}), rows));
+  expect(list()).toEqual({ stores: [], last: 2, changes: 2, backup: 'expected', restoredAs: 'new' });
+  execute({ backup: 'none' });
+  expect(list()).toMatchObject({ backup: 'none', restoredAs: 'new' });
+});
+
+test.each([
+  [{ restoredAs: 'new' }, 'the field "restoredAs" is not known'],
+  [{ backup: true }, '"backup" is "expected" or "none"'],
+  [{ create: 'a', backup: 'none' }, 'the field "backup" is not known'],
+])('a client cannot send %j', (command, why) => {
+  expect(() => execute(command)).toThrow(why);
+});
