@@ -258,7 +258,7 @@ export interface Executed {
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions {
-  /** The first slot. Default 0. */
+  /** The first slot. Default 0. In a restored cluster, one beyond the end of the log is OUT_OF_RANGE. */
   readonly from?: number;
   /** Include no-ops, duplicates and session openings. Default false. */
   readonly all?: boolean;

@@ -161,6 +161,16 @@ describe('a cluster that was restored from a learner', () => {
     expect(await refused).toMatchObject([{ code: 9 }]);
   });
 
+  test.each([1, 2])('learner %i refuses a subscriber that resumes beyond the restored end', async (learner) => {
+    const resumed = connect({ learners: [running().member('learner', learner).grpc] });
+    running().onStop(() => resumed.close());
+    const entries = resumed.subscribe(LOG, { from: lastSlot + 2 })[Symbol.asyncIterator]();
+    await expect(entries.next()).rejects.toMatchObject({
+      code: 'OUT_OF_RANGE',
+      message: expect.stringContaining(`ends before slot ${lastSlot + 1}`),
+    });
+  });
+
   test('answers the retry of an old proposal with its first slot, and a decree with its value', async () => {
     expect((await propose(running(), 1, true)).slot).toBe(lastSlot);
     const again = await client.decide('primary', Buffer.from('node-2'));

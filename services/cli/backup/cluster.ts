@@ -55,7 +55,7 @@ export async function restoreAsCluster(
       ([log, revision]) =>
         `Store ${String(storeNumber(log))} has the keys of revision ${String(revision)}, and goes on far above it.`,
     ),
-    'Restart all clients, and set back the slots that subscribers have saved. The new cluster needs a backup of its own.',
+    'Before anything is written, set back the slots that subscribers have saved. Restart all clients. The new cluster needs a backup of its own.',
     ...next(plan, learner),
   ];
   for (const line of options.json === true ? [JSON.stringify({ ...plan, learner, ...found })] : lines) io.out(line);

@@ -181,8 +181,8 @@ function missing({ cluster }: Plan, { without = [], relistStores = false }: Rest
     `- The stores named above skip at least ${SKIPPED_REVISIONS.toLocaleString('en-US')} revisions, in two more slots, so that no revision or fencing token comes twice.`,
     `  Only the clock puts them above those of an earlier restore from this folder, so check it: it says ${new Date().toISOString()}.`,
     '  Earlier revisions count as compacted. Locks that were taken in lost slots are gone: restart the programs that hold locks.',
-    '- A subscriber that starts from a saved slot beyond these ends misses the new values below it: stop all subscribers, and set',
-    '  back the slots that they have saved to these ends.',
+    '- A subscriber that starts from a saved slot beyond the end of its log is refused, but only until new values have reached',
+    '  that slot. Before anything is written, set back the slots that subscribers have saved to these ends.',
     ...(without.includes(RETENTION_LOG) ? [limits] : []),
     ...without
       .filter(isStoreLog)

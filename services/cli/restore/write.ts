@@ -42,6 +42,7 @@ import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { withStores } from '../../../shared/kv/log.ts';
 import type { Io } from '../io.ts';
 import { dropLimitCommands, endsAfterDropping } from './limits.ts';
+import { endsAfterMarking, markRestored } from './mark.ts';
 import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
@@ -115,7 +116,7 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   const incarnation = randomBytes(8).toString('hex');
   const remembered = new Map<number, Remembered>();
-  const ends = endsWithList(endsAfterDropping(endsAfterSkipping(source.ends)), source.relisted);
+  const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(source.ends)), source.relisted));
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
@@ -146,6 +147,7 @@ async function finishLearner(
     skipRevisions(store, ends, reached);
     dropLimitCommands(store, ends);
     writeList(store, relisted);
+    markRestored(store, identity.cluster);
     await store.save();
   });
 }

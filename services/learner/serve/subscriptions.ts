@@ -11,6 +11,7 @@ import { logName, whole } from '../../../shared/wire/codec/fields.ts';
 import type { SubscribeRequest, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerNode } from '../node.ts';
 import type { Resources } from './calls.ts';
+import { checkStart } from './check-start.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
 import { lackingError } from './reads.ts';
 
@@ -28,6 +29,8 @@ interface Subscriber {
   state: 'entries' | 'scheduler' | 'reader';
   /** Acceptors have said that its log is not ended. */
   isLogAlive: boolean;
+  /** `checkStart` has not run yet, or no quorum has answered it. */
+  needsStartCheck: boolean;
 }
 
 export class Subscriptions {
@@ -49,8 +52,16 @@ export class Subscriptions {
   /** Resolves when the stream has ended. */
   serve({ log, from, all }: SubscribeRequest, stream: Stream<SubscribeResponse>): Promise<void> {
     const asked = { log: logName(log), from: whole(from, 'from'), all };
-    const subscriber: Subscriber = { ...asked, stream, next: 0, state: 'entries', isLogAlive: false };
+    const subscriber: Subscriber = {
+      ...asked,
+      stream,
+      next: 0,
+      state: 'entries',
+      isLogAlive: false,
+      needsStartCheck: true,
+    };
     this.#all.add(subscriber);
+    this.#checkStart(subscriber);
     const leave = this.#node.waiting.attend(subscriber.log);
     const unlisten = this.#node.waiting.listen(subscriber.log, () => {
       if (subscriber.state === 'entries') this.#schedule(subscriber);
@@ -78,6 +89,7 @@ export class Subscriptions {
     const lacksEndedLogs = missing.has(RETENTION_LOG);
     for (const subscriber of waiting) {
       const { log, stream } = subscriber;
+      if (subscriber.needsStartCheck) this.#checkStart(subscriber);
       if (whyDeaf !== undefined && stream.metadata('hasleader') === 'true')
         stream.fail(
           new SynodError('UNAVAILABLE', `this learner hears too few acceptors: ${whyDeaf}. Subscribe at another one`),
@@ -85,6 +97,16 @@ export class Subscriptions {
       else if (before.has(log) && this.#missing.has(log)) stream.fail(lackingError(log, this.#node));
       else if (lacksEndedLogs && !subscriber.isLogAlive) this.#askWhetherEnded(subscriber);
     }
+  }
+
+  #checkStart(subscriber: Subscriber): void {
+    subscriber.needsStartCheck = false;
+    checkStart(this.#node, subscriber.log, subscriber.from, this.#resources.timing.callMs).then(
+      (refusal) => {
+        if (refusal !== undefined) subscriber.stream.fail(refusal);
+      },
+      () => (subscriber.needsStartCheck = true),
+    );
   }
 
   /** Only acceptors can tell. One answer is enough: a later end comes through the list of ended logs, so some learner has it. */
