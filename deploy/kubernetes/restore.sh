@@ -9,8 +9,9 @@ restore.sh NAMESPACE SOURCE [FLAGS…]: replaces the cluster in a namespace by a
   SOURCE   backup, or a learner such as learner-1
   FLAGS    go to `synodctl backup restore` or `synodctl cluster restore`, such as --at 10m
 
-It stops all members, and asks nothing. What their volumes hold is kept there, as /data/before-ID. If it is cut off, run it again.
-It needs kubectl, whose current context it uses.
+With a backup, it first checks and shows the point to restore. --at counts from now, or in this machine's time zone.
+Then it stops all members, and asks nothing. What their volumes hold is kept there, as /data/before-ID.
+If it is cut off, run it again. It needs kubectl, whose current context it uses.
 
 Example:
   deploy/kubernetes/restore.sh synod backup
@@ -31,6 +32,28 @@ case "${1:-} ${2:-}" in
 esac
 namespace="$1" source="$2"
 shift 2
+at='' flags=()
+while [ $# -gt 0 ]; do
+  case "$1" in
+    --at=?*) at="${1#--at=}" ;;
+    --at | --at=)
+      [[ "$1" = --at && -n "${2:-}" ]] || fail 64 '--at needs a time'
+      at="$2"
+      shift
+      ;;
+    *) flags+=("$1") ;;
+  esac
+  shift
+done
+[[ -z "$at" || "$source" = backup ]] || fail 64 '--at needs the source backup: a learner has only its last state'
+# Pods run in UTC, so a local time takes the name of this machine's zone along.
+if [[ "$at" =~ ^[0-9-]{10}[T\ ][0-9:.]+$ ]]; then
+  zone="${TZ-/etc/localtime}"
+  zone="${zone#:}"
+  [ "$zone" != /etc/localtime ] || zone="$(readlink /etc/localtime || true)"
+  [ -n "$zone" ] || fail 64 "the time zone of this machine is not known: set TZ, or add an offset to --at, such as +01:00"
+  at="${at}[${zone##*zoneinfo/}]"
+fi
 WAIT=--timeout=15m
 ROLES=(acceptor proposer learner)
 
@@ -84,27 +107,63 @@ for claim in "$first" $(seq -f "data-$acceptors-%g" "$founders"); do
 done
 others="$(grep -E "^data-($acceptors|$(named learner))-[0-9]+$" <<<"$claims" | grep -vx "$first")"
 
-# hold CLAIM DEPLOYMENT LABELS  Starts an idle pod like those of the Deployment, with the claim at /data.
-hold() {
-  local role="${1#data-}" spec container security tolerations
-  role="statefulset/${role%-*}"
+# idle NAME DEPLOYMENT LABELS SPEC  Starts an idle pod like those of the Deployment. SPEC adds fields in YAML, with the volume `data`.
+idle() {
+  local spec container
   spec="$(of "$2" spec)" container="$(of "$2" 'spec.containers[0].name')"
-  security="$(of "$role" spec.securityContext)" tolerations="$(of "$role" spec.tolerations)"
   kubectl patch --local --filename - --output json --patch "
     metadata: { labels: { synod/restore: 'true' } }
-    spec:
-      terminationGracePeriodSeconds: 1
-      securityContext: $security
-      tolerations: ${tolerations:-null}
-      containers: [{ name: $container, command: [sleep, infinity], args: null, volumeMounts: [{ name: data, mountPath: /data }] }]
-      volumes: [{ name: data, persistentVolumeClaim: { claimName: $1 } }]
+    spec: {
+      terminationGracePeriodSeconds: 1,
+      containers: [{ name: $container, command: [sleep, infinity], args: null, volumeMounts: [{ name: data, mountPath: /data }] }],
+      $4 }
   " <<<"{ \"apiVersion\": \"v1\", \"kind\": \"Pod\", \"metadata\": { \"name\": \"restore-$1\", \"labels\": $3 }, \"spec\": $spec }" |
     k create --filename -
 }
+# hold CLAIM DEPLOYMENT LABELS  Starts such a pod with the claim at /data.
+hold() {
+  local role="${1#data-}" security tolerations
+  role="statefulset/${role%-*}"
+  security="$(of "$role" spec.securityContext)" tolerations="$(of "$role" spec.tolerations)"
+  idle "$1" "$2" "$3" "securityContext: $security, tolerations: ${tolerations:-null},
+      volumes: [{ name: data, persistentVolumeClaim: { claimName: $1 } }]"
+}
 release() { k delete pods --selector synod/restore --ignore-not-found; }
 
+id="restored-$(od -An -N8 -tx1 /dev/urandom | tr -d ' \n')"
+restore='cluster restore /data/synod --yes'
+# shellcheck disable=SC2016 # The pod has these variables.
+[ "$source" != backup ] || restore='backup restore "$SYNOD_TO" --key-file "$SYNOD_KEY_FILE"'
+# restore_in POD FLAGS…
+restore_in() {
+  k exec "restore-$1" -- sh -ec "rm -rf /data/restored; synod ctl $restore \"\$@\"" sh \
+    --into /data/restored --cluster "$id" --acceptors "$founders" --quorum "${quorum:-majority}" --learner "$learner" \
+    ${flags[@]+"${flags[@]}"} "${@:2}"
+}
+
+if [ "$source" = backup ]; then
+  echo 'Checking the backup …'
+  release
+  trap 'release; echo "restore.sh: this run has stopped and changed nothing." >&2' EXIT
+  # Network policies let the backup's labels reach it. If it lies on a volume, that may be mounted on only one node.
+  selector="$(k get "$backup" --output 'jsonpath={.spec.selector}')"
+  idle check "$backup" "$(of "$backup" metadata.labels)" "volumes: [{ name: data, emptyDir: {} }],
+      affinity: { podAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [
+        { weight: 100, podAffinityTerm: { topologyKey: kubernetes.io/hostname, labelSelector: $selector } }] } }"
+  k wait pods --selector synod/restore --for=condition=Ready "$WAIT"
+  # The pod has taken time to start, and a duration counts from the start of this script.
+  [[ "$at" != [0-9]*[smhd] ]] || at="$at${SECONDS}s"
+  checked="$(restore_in check --dry-run --scratch /data --json ${at:+--at "$at"})"
+  field() { sed -n "s/.*\"$1\":\"\([^\"]*\)\".*/\1/p" <<<"$checked"; }
+  if [ -n "$at" ]; then
+    at="$(field at)"
+    flags+=(--at "$at")
+  fi
+  echo "The backup has the state as of $(field time)${at:+, for --at $at}."
+fi
+
 echo 'Stopping the members …'
-trap 'echo "restore.sh: the members may be stopped. Remove the cause, and run this again." >&2' EXIT
+trap 'echo "restore.sh: the members may be stopped. Remove the cause, and run this again${at:+ with --at $at}." >&2' EXIT
 for workload in "${stopped[@]}"; do
   count="$(replicas "$workload")"
   k annotate --overwrite "$workload" "synod/replicas-before-restore=$count"
@@ -116,21 +175,14 @@ while exists pods --selector app.kubernetes.io/part-of=synod,apps.kubernetes.io/
 echo 'Mounting their volumes. If one is on a node that is gone, delete its claim …'
 for claim in $others; do hold "$claim" "deployment/$(named ctl)" '{}'; done
 if [ "$source" = backup ]; then
-  # Network policies let these labels reach the backup.
   hold "$first" "$backup" "$(of "$backup" metadata.labels)"
-  # shellcheck disable=SC2016 # The pod has these variables.
-  restore='backup restore "$SYNOD_TO" --key-file "$SYNOD_KEY_FILE"'
 else
   hold "$first" "deployment/$(named ctl)" '{}'
-  restore='cluster restore /data/synod --yes'
 fi
 k wait pods --selector synod/restore --for=condition=Ready "$WAIT"
 
-id="restored-$(od -An -N8 -tx1 /dev/urandom | tr -d ' \n')"
 echo "Restoring as cluster $id …"
-k exec "restore-$first" -- sh -ec "rm -rf /data/restored; synod ctl $restore \"\$@\"" sh \
-  --into /data/restored --cluster "$id" --acceptors "$founders" --quorum "${quorum:-majority}" --learner "$learner" "$@" |
-  sed '/^\/data\/restored holds/,$d' # What follows is advice for doing the rest by hand.
+restore_in "$first" | sed '/^\/data\/restored holds/,$d' # What follows is advice for doing the rest by hand.
 
 aside="[ ! -e /data/synod ] || mv /data/synod /data/before-$id"
 for claim in $others; do k exec "restore-$claim" -- sh -ec "$aside; sync /data"; done

@@ -7,8 +7,9 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { isProbeLog } from '../../shared/base/limits.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { sleep } from '../../shared/base/retry.ts';
-import { segmentName } from '../../shared/backup/catalog.ts';
-import { isLost, writeFile } from '../../shared/backup/file.ts';
+import { readCatalog, segmentName, snapshotName } from '../../shared/backup/catalog.ts';
+import type { Catalog } from '../../shared/backup/catalog.ts';
+import { isFull, isLost, writeFile } from '../../shared/backup/file.ts';
 import type { Frame } from '../../shared/backup/file.ts';
 import { LABEL, readLabel } from '../../shared/backup/label.ts';
 import type { Target } from '../../shared/backup/target.ts';
@@ -47,12 +48,22 @@ const WEIGHT_MIN = 64 * 1024 * 1024;
 /** With very many logs, to list them takes at most this part of a learner's time. */
 const LISTING_PART = 0.1;
 
+/** What can fail, with the words for it. A failure is reported until the same kind of work has succeeded. */
+const FAILURES = {
+  segment: 'a segment could not be written',
+  snapshot: 'a snapshot could not be written',
+  loss: 'a file is lost, so a new snapshot is needed',
+  retention: 'old files could not be removed',
+} as const;
+type FailureKind = keyof typeof FAILURES;
+
 /** No further round would help. */
 class Refusal extends SynodError {}
 
 export class Follower {
   /** Since the start. */
-  readonly counts = { segments: 0, snapshots: 0, gaps: 0, failures: 0 };
+  readonly counts = { segments: 0, snapshots: 0, gaps: 0, failures: 0, lost: 0, removed: 0 };
+  readonly #failures = new Map<FailureKind, string>();
   readonly #ports: FollowerPorts;
   readonly #settings: FollowerSettings;
   readonly #writer = newId();
@@ -73,6 +84,7 @@ export class Follower {
   #snapshotAfter = -Infinity;
   /** Snapshots and retention, one after the other. Rounds go on meanwhile. */
   #background: Promise<void> = Promise.resolve();
+  #isPruneQueued = false;
 
   constructor(ports: FollowerPorts, settings: FollowerSettings) {
     this.#ports = ports;
@@ -84,9 +96,25 @@ export class Follower {
     return this.#cluster === '' ? undefined : this.#cluster;
   }
 
-  /** The time of the newest point that can be restored, in milliseconds since 1970; undefined if there is none. */
+  /** The time of the newest point that can be restored, in milliseconds since 1970; undefined if none is known. */
   get restorableAt(): number | undefined {
     return this.#position.restorableAt;
+  }
+
+  /** Why the backup cannot do its work at present; undefined while it works. */
+  get failure(): string | undefined {
+    return this.#failures.size === 0 ? undefined : [...this.#failures.values()].join('; ');
+  }
+
+  /** Lists the backup. If a file between the last snapshot and the last segment is gone, a new snapshot becomes due. */
+  async survey(): Promise<Catalog> {
+    // Rounds go on during the listing, so only what was written before it must be in it.
+    const { base, number } = this.#position;
+    const catalog = await readCatalog(this.#ports.target);
+    const chain = catalog.chains.find(({ bases }) => bases.some(({ name }) => name === base?.name));
+    if (base !== undefined && base === this.#position.base && (chain?.segments.at(-1)?.number ?? 0) < number)
+      this.#loseBase(catalog.missing.at(-1) ?? `segment ${number} is missing`);
+    return catalog;
   }
 
   /** Resolves once the signal has come. Rejects if the target is not this follower's, or the settings are wrong. */
@@ -122,27 +150,44 @@ export class Follower {
     try {
       const { open, connected, among } = await this.#connect();
       if (this.#cluster === '') await this.#takeTarget(await connected.cluster());
+      await this.#checkSnapshot();
       // Once all learners have been tried, a log that is in trouble everywhere must not hold up the others.
       const { number } = this.#position;
       await this.#follow(connected, this.#tried < among && among > 1);
       // It has the number of the segment that was just written.
       if (this.#position.number > number && this.#isSnapshotDue()) this.#beginSnapshot(open());
       this.#tried = 0;
+      this.#failures.delete('segment');
       return true;
     } catch (error) {
       if (this.#stop.signal.aborted) return false;
       if (!(error instanceof SynodError) || error instanceof Refusal || (this.#cluster === '' && isWrongSetup(error)))
         throw error;
-      this.#fail('a segment could not be written', error);
-      this.#tried++;
+      // A learner that restarts is no failure of the backup as long as another one can still be asked.
+      this.#fail('segment', error.message, ++this.#tried > (this.#learner?.among ?? 0));
+      if (isFull(error) && this.#cluster !== '') this.#queuePrune();
       this.#mustMove = true;
       return false;
     }
   }
 
-  #fail(what: string, error: SynodError): void {
+  #fail(kind: FailureKind, cause: string, isReported = true): void {
     this.counts.failures++;
-    this.#ports.log.warn({ learner: this.#learner?.connected.address, error: error.message }, what);
+    if (isReported) this.#failures.set(kind, `${FAILURES[kind]}: ${cause}`);
+    this.#ports.log.warn({ learner: this.#learner?.connected.address, error: cause }, FAILURES[kind]);
+  }
+
+  /** Without its snapshot no new segment can be restored, so this does not wait for the next survey. */
+  async #checkSnapshot(): Promise<void> {
+    const { base } = this.#position;
+    if (base !== undefined && !(await this.#ports.target.has(base.name))) this.#loseBase(`${base.name} is missing`);
+  }
+
+  #loseBase(cause: string): void {
+    this.#position.base = undefined;
+    this.#position.restorableAt = undefined;
+    this.counts.lost++;
+    this.#fail('loss', cause);
   }
 
   async #connect(): Promise<Chosen> {
@@ -157,12 +202,15 @@ export class Follower {
 
   async #takeTarget(cluster: string): Promise<void> {
     const { target, log } = this.#ports;
-    const position = await resume(await claim(target, cluster, this.#writer), (what) => {
+    const catalog = await claim(target, { cluster, writer: this.#writer }, () => this.#prune());
+    const position = await resume(catalog, (what) => {
       log.warn({ what }, 'a file of the backup is lost');
     });
     this.#position = position;
     this.#cluster = cluster;
     log.info({ cluster, to: target.where, segment: position.number }, 'following');
+    // The time to keep may be shorter than before this start.
+    this.#queuePrune();
   }
 
   /** Also notices a target that was emptied, or is no longer mounted. */
@@ -292,7 +340,9 @@ export class Follower {
     const { target, clock } = this.#ports;
     const after = { number: this.#position.number, ends: new Map(this.#position.ends) };
     const snapshot: { readonly learner: Learner; taken?: Snapshot } = (this.#snapshot = { learner });
-    this.#inBackground('a snapshot could not be written', async () => {
+    // Expired files go first, because the disk may have no room for the snapshot beside them.
+    this.#queuePrune();
+    this.#inBackground('snapshot', async () => {
       const began = clock.now();
       try {
         snapshot.taken = await takeSnapshot(target, learner, this.#cluster, after);
@@ -315,21 +365,43 @@ export class Follower {
   }
 
   #complete({ number, bytes }: Snapshot, time: number): void {
-    const { target, log } = this.#ports;
     this.#snapshot = undefined;
-    this.#position.base = { time, bytes, weight: 0 };
+    this.#failures.delete('snapshot');
+    this.#failures.delete('loss');
+    this.#position.base = { name: snapshotName(number), time, bytes, weight: 0 };
     this.counts.snapshots++;
-    log.info({ snapshot: number, bytes }, 'a snapshot is complete');
-    this.#inBackground('old files could not be removed', async () => {
-      const files = await prune(target, this.#settings.keepMs, this.#stop.signal);
-      if (files > 0) log.info({ files }, 'old files are removed');
+    this.#ports.log.info({ snapshot: number, bytes }, 'a snapshot is complete');
+    this.#queuePrune();
+  }
+
+  #queuePrune(): void {
+    if (this.#isPruneQueued) return;
+    this.#isPruneQueued = true;
+    this.#inBackground('retention', () => {
+      this.#isPruneQueued = false;
+      return this.#prune();
     });
   }
 
-  #inBackground(failure: string, work: () => Promise<void>): void {
+  async #prune(): Promise<void> {
+    const files = await prune(this.#ports.target, {
+      keepMs: this.#settings.keepMs,
+      pending: this.#snapshot?.taken?.number,
+      onDamaged: (snapshot, cause) => {
+        if (snapshot === this.#position.base?.name) this.#loseBase(cause);
+        else this.#ports.log.warn({ what: cause }, 'a file of the backup is lost');
+      },
+      signal: this.#stop.signal,
+    });
+    this.#failures.delete('retention');
+    this.counts.removed += files;
+    if (files > 0) this.#ports.log.info({ files }, 'old files are removed');
+  }
+
+  #inBackground(kind: FailureKind, work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: unknown) => {
       if (!(error instanceof SynodError)) throw error;
-      this.#fail(failure, error);
+      this.#fail(kind, error.message);
     });
   }
 }

@@ -15,8 +15,7 @@ import { Follower } from './follower.ts';
 import { GrpcLearner } from './grpc.ts';
 import type { Learner } from './learner.ts';
 import { Reporter } from './reporter.ts';
-import type { ReporterPorts } from './reporter.ts';
-import { sendReport } from './send-report.ts';
+import { expectBackup, sendReport } from './send-report.ts';
 import type { Learners } from './send-report.ts';
 
 const SUMMARY = 'follows a cluster, and keeps a backup from which it can be restored as of any second.';
@@ -46,13 +45,26 @@ runMain(async () => {
     const { addresses, tls } = await findAll();
     return addresses.map((address) => () => new GrpcLearner(address, tls));
   };
-  const target = await openTarget(config.to, { keyFile: config['key.file'] });
+  const target = await openTarget(config.to, { keyFile: config['key.file'] }).catch(async (error: unknown) => {
+    // A backup whose key cannot be read never gets to report, and the cluster must miss it all the same.
+    await findAll()
+      .then((learners) => expectBackup(learners, ''))
+      .catch(() => undefined);
+    throw error;
+  });
   const follower = new Follower(
     { target, findLearners, log, clock: realClock, unixMs: Date.now },
     { intervalMs: config.interval, snapshotMs: config['snapshot.interval'], keepMs: config.keep },
   );
-  const send: ReporterPorts['send'] = async (report) => sendReport(await findAll(), follower.cluster ?? '', report);
-  const reporter = new Reporter({ follower, target, send, log, clock: realClock, unixMs: Date.now });
+  const reporter = new Reporter({
+    follower,
+    where: target.where,
+    send: async (report) => sendReport(await findAll(), follower.cluster ?? '', report),
+    expect: async () => expectBackup(await findAll(), follower.cluster ?? ''),
+    log,
+    clock: realClock,
+    unixMs: Date.now,
+  });
   const stop = new AbortController();
   const running = follower.run(stop.signal);
   lifecycle.onStop('backup', async () => {
@@ -60,5 +72,5 @@ runMain(async () => {
     await running;
     target.close();
   });
-  await Promise.all([running, reporter.run(stop.signal)]);
+  await reporter.runWith(running);
 });

@@ -2,7 +2,7 @@
 import { SynodError } from '../../shared/base/errors.ts';
 import { pointsOf, readCatalog } from '../../shared/backup/catalog.ts';
 import type { Catalog, Chain, Segment } from '../../shared/backup/catalog.ts';
-import { isLost, readIndex, unlessLost } from '../../shared/backup/file.ts';
+import { isFull, isLost, readIndex, unlessLost } from '../../shared/backup/file.ts';
 import type { ByLog } from '../../shared/backup/file.ts';
 import { readLabel, writeLabel } from '../../shared/backup/label.ts';
 import type { Label } from '../../shared/backup/label.ts';
@@ -15,7 +15,7 @@ export interface Position {
   /** By log: it has the slots below these. Undefined: the next segment is a gap. */
   ends: Map<string, number> | undefined;
   /** The last snapshot that leads to the last segment, and the weight of the segments since. */
-  base: { readonly time: number; readonly bytes: number; weight: number } | undefined;
+  base: { readonly name: string; readonly time: number; readonly bytes: number; weight: number } | undefined;
   /** Of the newest point that can be restored. Milliseconds since 1970. */
   restorableAt: number | undefined;
 }
@@ -23,8 +23,15 @@ export interface Position {
 /** To fetch a file takes about as long as to replay so many bytes. */
 export const FILE_WEIGHT = 64 * 1024;
 
-/** Makes the target this writer's. Throws FAILED_PRECONDITION if it has the backup of another cluster. */
-export async function claim(target: Target, cluster: string, writer: string): Promise<Catalog> {
+/**
+ * Makes the target this writer's. Throws FAILED_PRECONDITION if it has the backup of another cluster. `makeRoom` is
+ * called if the disk is too full even for the label.
+ */
+export async function claim(
+  target: Target,
+  { cluster, writer }: Omit<Label, 'first'>,
+  makeRoom: () => Promise<void>,
+): Promise<Catalog> {
   const found = await ownerOf(target);
   if (found !== undefined && found.cluster !== cluster)
     throw new SynodError(
@@ -33,7 +40,11 @@ export async function claim(target: Target, cluster: string, writer: string): Pr
     );
   // Before the list, which may take a minute. A follower that went on meanwhile would write points with higher numbers,
   // and earlier times, than the next one of this follower.
-  await writeLabel(target, { cluster, writer, first: found?.first ?? 1 });
+  await writeLabel(target, { cluster, writer, first: found?.first ?? 1 }).catch(async (error: unknown) => {
+    if (!isFull(error) || found === undefined) throw error;
+    await makeRoom();
+    await writeLabel(target, { ...(await readLabel(target)), writer });
+  });
   return readCatalog(target);
 }
 
@@ -54,7 +65,7 @@ export async function resume(catalog: Catalog, onLost: (what: string) => void): 
   return {
     number: segments.at(-1)?.number ?? first - 1,
     ends,
-    base: last && { time: last.point.time, bytes: last.bytes, weight },
+    base: last && { name: last.name, time: last.point.time, bytes: last.bytes, weight },
     restorableAt: catalog.chains.flatMap(pointsOf).at(-1)?.time,
   };
 }

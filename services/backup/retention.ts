@@ -1,31 +1,87 @@
 /** Removes the files that no point of the time to keep needs. */
-import { AWAY_MS, numberOf, readCatalog } from '../../shared/backup/catalog.ts';
-import type { Catalog } from '../../shared/backup/catalog.ts';
+import { AWAY_MS, numberOf, readCatalog, snapshotName } from '../../shared/backup/catalog.ts';
+import type { Base, Catalog } from '../../shared/backup/catalog.ts';
+import { isFull, isLost, readFile } from '../../shared/backup/file.ts';
 import { readLabel, writeLabel } from '../../shared/backup/label.ts';
+import { routeIn } from '../../shared/backup/route.ts';
 import type { Target } from '../../shared/backup/target.ts';
 
-/** Returns how many files went. The label changes first, so that no reader misses them. */
-export async function prune(target: Target, keepMs: number, signal: AbortSignal): Promise<number> {
-  const catalog = await readCatalog(target);
-  const first = firstNeeded(catalog, keepMs);
-  // The label alone is no reason to remove a file: it has no checksum.
-  if (first === undefined) return 0;
-  if (first > catalog.first) await writeLabel(target, { ...(await readLabel(target)), first });
-  const old = (await target.list()).filter(({ name }) => (numberOf(name) ?? Infinity) < first);
-  for (const { name } of old) if (!signal.aborted) await target.remove(name);
-  return old.length;
+export interface Pruning {
+  readonly keepMs: number;
+  /** The number of a snapshot that is written, and still waits for the segment that completes it. */
+  readonly pending: number | undefined;
+  /** Called for a snapshot that cannot take the place of older files, because it or one of its segments is damaged. */
+  readonly onDamaged: (snapshot: string, cause: string) => void;
+  readonly signal: AbortSignal;
 }
 
-/** Only time in which the follower ran counts. So neither a long absence nor a clock that jumps costs the older points. */
-function firstNeeded({ chains }: Catalog, keepMs: number): number | undefined {
-  const bases = new Map(chains.flatMap((chain) => chain.bases).map(({ point, number }) => [point, number]));
+/** Returns how many files were removed. A point is given up only for a later snapshot that was just read and found sound. */
+export async function prune(target: Target, pruning: Pruning): Promise<number> {
+  const catalog = await readCatalog(target);
+  const names = (await target.list()).map(({ name }) => name);
+  const remove = async (files: readonly string[]): Promise<void> => {
+    for (const name of files) if (!pruning.signal.aborted) await target.remove(name);
+  };
+  const abandoned = abandonedSnapshots(catalog, names, pruning.pending);
+  await remove(abandoned);
+  for (const base of expiredBases(catalog, pruning.keepMs)) {
+    const old = names.filter((name) => (numberOf(name) ?? Infinity) < base.number);
+    if (old.length === 0 && base.number <= catalog.first) break;
+    if (!(await isSound(catalog, base, pruning))) continue;
+    const moveLabel = async (): Promise<void> => {
+      if (base.number > catalog.first) await writeLabel(target, { ...(await readLabel(target)), first: base.number });
+    };
+    // The label changes first, so that no reader reports the files as missing. On a full disk it can change only last.
+    await moveLabel().then(
+      () => remove(old),
+      (error: unknown) => {
+        if (!isFull(error)) throw error;
+        return remove(old).then(moveLabel);
+      },
+    );
+    return new Set([...abandoned, ...old]).size;
+  }
+  return abandoned.length;
+}
+
+/** A crash or a full disk can leave a snapshot that no segment completes. It restores nothing, and takes the room of the next one. */
+function abandonedSnapshots(
+  { chains, first }: Catalog,
+  names: readonly string[],
+  pending: number | undefined,
+): string[] {
+  const used = new Set([pending, ...chains.flatMap(({ segments }) => segments.map(({ completes }) => completes))]);
+  return names.filter((name) => {
+    const number = numberOf(name) ?? 0;
+    return number >= first && name === snapshotName(number) && !used.has(number);
+  });
+}
+
+/**
+ * The bases that are at least `keepMs` old, the newest first. Only time in which the follower ran counts. So neither a
+ * long absence nor a clock that jumps costs the older points.
+ */
+function* expiredBases({ chains }: Catalog, keepMs: number): Generator<Base> {
+  const bases = new Map(chains.flatMap((chain) => chain.bases).map((base) => [base.point, base]));
   let age = 0;
   let later: number | undefined;
   for (const segment of chains.flatMap(({ segments }) => segments).reverse()) {
     age += Math.min(Math.max(0, (later ?? segment.time) - segment.time), AWAY_MS);
     later = segment.time;
-    const number = bases.get(segment);
-    if (number !== undefined && age >= keepMs) return number;
+    const base = bases.get(segment);
+    if (base !== undefined && age >= keepMs) yield base;
   }
-  return undefined;
+}
+
+/** Reads the snapshot and the segments that complete it. Also returns false if it is interrupted. */
+async function isSound(catalog: Catalog, base: Base, { onDamaged, signal }: Pruning): Promise<boolean> {
+  try {
+    for (const { name } of [base, ...routeIn(catalog, base, base.point).segments])
+      for await (const _frame of readFile(catalog.target, name, catalog.cluster)) if (signal.aborted) return false;
+    return true;
+  } catch (error) {
+    if (!isLost(error)) throw error;
+    onDamaged(base.name, error.message);
+    return false;
+  }
 }

@@ -1,6 +1,8 @@
-/** The commands that read a backup, as `synodctl --help` shows them. */
+/** The commands for backups, as `synodctl --help` shows them. */
 import type { Command } from 'commander';
 import { START } from '../../shared/client/local-ports.ts';
+import { setExpectation } from './backup/expectation.ts';
+import { contextOf } from './context.ts';
 import type { Io } from './io.ts';
 import { givenTo } from './program-store.ts';
 import type { Add } from './program-store.ts';
@@ -53,6 +55,7 @@ export function backupCommands(
   )
     .option('--at <time>', 'as of this time: 2027-01-05T09:30:00Z, "2027-01-05 09:30" (local), or 10m for so long ago')
     .option('--revision <n>', 'as of this revision of the store (default of both: the end of the backup)')
+    .option('--dry-run', 'only read the files that lead to the point, and show it; nothing is restored')
     .option('--store <name>', 'the store in the backup, by name or number (default: default)')
     .option('--into-store <name>', 'restore that store into this one of a running cluster, which is created if need be')
     .option('--replace', 'that store may have keys: what is restored takes the place of all that it holds')
@@ -62,6 +65,15 @@ export function backupCommands(
     .option('--quorum <system>', 'its quorum system (default majority; see synodctl quorum)')
     .option('--learner <n>', 'the number of the restored learner (default 1)');
   clusterOptions(replayOptions(restore));
+  const expectation = (name: string, about: string, value: 'expected' | 'none'): void => {
+    clusterOptions(add(backup, name, about, [`synodctl backup ${name}`])).action(
+      async (_options: unknown, self: Command) => {
+        done(await setExpectation(value, await contextOf(givenTo(self), io)));
+      },
+    );
+  };
+  expectation('expect', 'Warn until a backup works. synod backup sets this by itself when it starts.', 'expected');
+  expectation('forget', 'Stop warning about a backup that was ended on purpose. Its files stay.', 'none');
 }
 
 function replayOptions(command: Command): Command {

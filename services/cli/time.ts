@@ -2,17 +2,56 @@
 import { UsageError } from '../../shared/ops/usage.ts';
 import { readDuration } from '../../shared/process/config/values.ts';
 
-const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?$/;
+const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:(?<offset>Z|[+-]\d\d:\d\d)|\[(?<zone>[^\]]+)\])?$/;
 
-/** Milliseconds since 1970 of a time, local unless it names its zone, or of a duration before `now`. Throws UsageError. */
+/**
+ * Milliseconds since 1970 of a time, or of a duration before `now` such as `1h30m`. A time is local unless it has an
+ * offset, or a zone in brackets. Throws UsageError.
+ */
 export function parseTime(given: string, name: string, now: number): number {
-  const ago = readDuration(given);
-  if (ago !== undefined && ago <= now) return now - ago;
-  const [, day = '', clock = '', zone = ''] = TIME.exec(given) ?? [];
-  const time = Date.parse(`${day}T${clock}${zone}`);
-  // Date.parse takes February 30 for a day in March.
-  if (!Number.isNaN(time) && new Date(day).toISOString().startsWith(day)) return time;
+  const ago = given.split(/(?<=[a-z])(?=\d)/).reduce((sum, part) => sum + (readDuration(part) ?? NaN), 0);
+  if (ago <= now) return now - ago;
+  const { offset, zone = localZone() } = TIME.exec(given)?.groups ?? {};
+  if (TIME.test(given) && isInCalendar(given))
+    return offset === undefined
+      ? inZone(Temporal.PlainDateTime.from(given), zone, name)
+      : Temporal.Instant.from(given).epochMilliseconds;
   throw new UsageError(
-    `${name} must be a time such as 2027-01-05T09:30:00Z or "2027-01-05 09:30" (local), or how long ago, such as 10m; not ${JSON.stringify(given)}`,
+    `${name} must be a time such as 2027-01-05T09:30:00Z, "2027-01-05 09:30" (local) or "2027-01-05 09:30[Europe/Berlin]", or how long ago, such as 10m; not ${JSON.stringify(given)}`,
+  );
+}
+
+function isInCalendar(time: string): boolean {
+  try {
+    Temporal.PlainDateTime.from(time.replace(/Z$/, ''));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Node takes a `TZ` that it does not understand for UTC, so a name in that variable is checked like one in brackets. */
+function localZone(): string {
+  const { TZ } = process.env;
+  if (TZ === '') return 'UTC';
+  return TZ === undefined || /^[:/]/.test(TZ) ? Temporal.Now.timeZoneId() : TZ;
+}
+
+/** When daylight saving time ends, clocks show an hour twice, and when it begins they skip one. Both are refused. */
+function inZone(time: Temporal.PlainDateTime, zone: string, name: string): number {
+  try {
+    Temporal.Now.plainDateISO(zone);
+  } catch {
+    throw new UsageError(
+      `${name}: the time zone ${JSON.stringify(zone)} is not known. Add an offset such as +01:00 instead`,
+    );
+  }
+  const earlier = time.toZonedDateTime(zone, { disambiguation: 'earlier' });
+  const later = time.toZonedDateTime(zone, { disambiguation: 'later' });
+  if (earlier.equals(later)) return earlier.epochMilliseconds;
+  const what = earlier.toPlainDateTime().equals(time) ? 'occurs twice' : 'does not exist';
+  const choices = [earlier, later].map((each) => each.toString({ timeZoneName: 'never' })).join(' or ');
+  throw new UsageError(
+    `${name} ${time.toString()} ${what} in the time zone ${zone}, because the clocks change then: give ${choices}`,
   );
 }

@@ -39,6 +39,8 @@ const GAUGES = {
   kv_full: 'Stores that have the alarm NOSPACE, and take no new data',
   kv_watches: 'Open watches',
   kv_watches_behind: 'Watches that have not had all changes yet',
+  backup_expected: '1 from the first start of synod backup until synodctl backup forget',
+  backup_failing: '1 if the last report of synod backup names a failure',
   backup_timestamp_seconds: 'The newest point that the backup can restore; 0 until synod backup has reported one',
   backup_bytes: 'Size of the files of the backup, as last reported',
 } as const;

@@ -114,6 +114,11 @@ export function isLost(error: unknown): error is SynodError {
   return error instanceof SynodError && (error.code === 'DATA_LOSS' || error.code === 'NOT_FOUND');
 }
 
+/** Whether a write has failed for lack of space. */
+export function isFull(error: unknown): boolean {
+  return error instanceof SynodError && error.code === 'RESOURCE_EXHAUSTED';
+}
+
 export function unlessLost(error: unknown): undefined {
   if (!isLost(error)) throw error;
   return undefined;

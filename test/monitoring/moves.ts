@@ -40,5 +40,6 @@ export const MAY_STAY_ZERO: readonly string[] = [
   // The workload has no TLS, no change of acceptors and no backup, and delays only what proposers send.
   ...ofAll('certificate_expiry_timestamp_seconds'),
   ...of('acceptor', 'spare', 'logs_to_copy', 'faults_messages_delayed_total'),
+  ...of('learner', 'backup_expected', 'backup_failing'),
   ...of('learner', 'backup_timestamp_seconds', 'backup_bytes', 'faults_messages_delayed_total'),
 ];

@@ -8,6 +8,8 @@ export const UNSHOWN: Readonly<Record<string, string>> = {
   synod_acceptor_refused_logs: 'the alert SynodJournalFull reports it, and synodctl status names the logs',
   synod_learner_kv_full: 'the alert SynodStoreFull reports it, and synodctl status names the stores',
   synod_learner_disk_nearly_full: 'the alert SynodLearnerDiskNearlyFull reports it',
+  synod_learner_backup_expected: 'the alert SynodBackupOld depends on it, and synodctl status names a missing backup',
+  synod_learner_backup_failing: 'the alert SynodBackupFailing reports it, and synodctl status shows the cause',
   synod_learner_backup_timestamp_seconds: 'the alert SynodBackupOld reports it, and synodctl status shows the age',
   synod_learner_backup_bytes: 'it is not on a disk of the cluster, and synodctl status shows it',
   synod_acceptor_journal_segments: 'says the same as synod_acceptor_journal_bytes, in files of journal.segment.bytes',

@@ -23,6 +23,7 @@ export function testTarget(open: () => Promise<Target>, pieceBytes: number): voi
     expect(String(await bytesOf(target.get('b.log')))).toBe('new');
     for (const name of ['b.log', 'never.log']) await target.remove(name);
     expect(await namesIn(target)).toEqual(['a-10.log', 'a-2.log']);
+    expect([await target.has('a-2.log'), await target.has('b.log')]).toEqual([true, false]);
     await expect(bytesOf(target.get('b.log'))).rejects.toMatchObject({
       code: 'NOT_FOUND',
       message: `${target.where}/b.log is missing`,

@@ -427,15 +427,25 @@ spec:
             runbook: docs/run/alerts.md#synodcertificateexpires
         - alert: SynodBackupOld
           expr: |-
-            time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 300
+            time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[5m])) > 300
             and
-            max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 0
+            max by (cluster) (max_over_time(synod_learner_backup_expected[5m])) == 1
+          for: 1m
           labels:
             severity: warning
           annotations:
             summary: The backup of cluster {{ $labels.cluster }} is old
-            description: The newest point to which cluster {{ $labels.cluster }} can be restored is {{ $value | humanizeDuration }} old. What was written since then is in no backup.
+            description: Cluster {{ $labels.cluster }} is meant to have a backup, and none has reported a point to restore from the last five minutes. What was written since then is in no backup.
             runbook: docs/run/alerts.md#synodbackupold
+        - alert: SynodBackupFailing
+          expr: min by (cluster) (synod_learner_backup_failing and synod_learner_backup_timestamp_seconds > time() - 300) == 1
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: The backup of cluster {{ $labels.cluster }} fails
+            description: For five minutes, synod backup has reported a failure for cluster {{ $labels.cluster }}, such as a snapshot for which its disk has no room. synodctl status shows the cause.
+            runbook: docs/run/alerts.md#synodbackupfailing
         - alert: SynodFaultsOnPurpose
           expr: max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0
           for: 5m

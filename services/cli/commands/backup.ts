@@ -11,6 +11,7 @@ import { storeNumber } from '../../../shared/kv/log.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
+import { checkRestore } from '../backup/check.ts';
 import { restoreAsCluster } from '../backup/cluster.ts';
 import { restoreAsStore } from '../backup/store.ts';
 import { parseNumber } from '../context.ts';
@@ -91,7 +92,8 @@ export function verifyBackup(where: string, options: BackupOptions, io: Io): Pro
 
 export async function restoreBackup(where: string, options: BackupOptions, io: Io): Promise<number> {
   const { intoStore, into, store } = options;
-  if ((intoStore === undefined) === (into === undefined))
+  const isDryRun = options.dryRun === true;
+  if (intoStore === undefined ? into === undefined && !isDryRun : into !== undefined)
     throw new UsageError('give either --into DIR for a new cluster, or --into-store NAME for a running one');
   const unused =
     intoStore === undefined
@@ -100,7 +102,8 @@ export async function restoreBackup(where: string, options: BackupOptions, io: I
   const flag = unused.find((name) => options[name] !== undefined);
   if (flag !== undefined)
     throw new UsageError(`--${flag} has no effect here, with ${intoStore === undefined ? '--into' : '--into-store'}`);
-  const question = { ...(await workOf(options, io)), store, point: pointOf(options) };
+  const question = { point: pointOf(options), store, ...(await workOf(options, io)) };
+  if (isDryRun) return withCatalog(where, options, io, (catalog) => checkRestore(catalog, question, options, io));
   return withCatalog(where, options, io, (catalog) =>
     intoStore === undefined
       ? restoreAsCluster(catalog, question, options, io)

@@ -20,6 +20,7 @@ import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
 import { laterOf, numberOf, waitingStandbys } from '../../../shared/ops/later.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
+import { isAboutBackup } from '../../../shared/ops/diagnosis/backup.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
@@ -293,12 +294,15 @@ function configurationLines(row: ConfigurationRow | null): string[] {
   return [`configuration ${number} (${change})  acceptors ${acceptors.join(', ')}${rest}`];
 }
 
-/** `backup  s3://bucket/prod: 1.2 GiB, up to 3s ago` */
+/** `backup  s3://bucket/prod: 1.2 GiB, up to 3s ago`, and a line for each thing that is wrong with it. */
 function backupLines({ backup, findings }: Diagnosis): string[] {
-  if (backup === undefined) return [];
-  const old = findings.filter(({ reason }) => reason.code === 'backup-old').map((finding) => lineOf(finding));
-  const { target, bytes, ageMs } = backup;
-  return [[showLine(`backup  ${target}: ${bytesText(bytes)}, up to ${ageText(ageMs)} ago`), ...old].join('; ')];
+  const lines = findings.filter(isAboutBackup).map((finding) => lineOf(finding));
+  if (backup !== undefined) {
+    const { target, bytes, ageMs, spans } = backup;
+    const reach = spans.length === 0 ? 'no known point to restore' : `up to ${ageText(ageMs)} ago`;
+    lines.unshift(showLine(`${target}: ${bytesText(bytes)}, ${reach}`));
+  }
+  return lines.map((line) => `backup  ${line}`);
 }
 
 /** `quorums  majority: any 2 of 3`; where members were started with several, who has which. */

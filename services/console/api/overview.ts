@@ -99,9 +99,11 @@ export interface Wait extends Since {
 
 export interface Backup {
   readonly health: Health;
-  /** Its folder or URL. */
+  /** What is wrong with it. `quote` has the words of `synod backup`, and may be empty. */
+  readonly problems: readonly { readonly title: Text; readonly quote: string; readonly isWarning: boolean }[];
+  /** Its folder or URL. Empty if a backup is expected, and none has reported. */
   readonly target: string;
-  /** Of the newest point that can be restored. */
+  /** Of the newest point that can be restored, if `spans` has one. */
   readonly ageMs: number;
   readonly bytes: number;
   /** Every moment within one can be restored. The newest first. */

@@ -58,6 +58,7 @@ export function learnerService(parts: ServiceParts): ServedService {
   const present = memo(async () => ({
     ...status.status(),
     backup: parts.backup.report,
+    backupExpected: parts.backup.isExpected,
     activity: await metrics.activity(),
   }));
   const proposer = (request: SessionsRequest, call: Call): SessionsRequest => {

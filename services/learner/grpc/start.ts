@@ -4,7 +4,8 @@ import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isProbeLog } from '../../../shared/base/limits.ts';
 import { CLIENT_KEY_BYTES } from '../../../shared/machine/client-id.ts';
-import { machinesByLog } from '../../../shared/machine/machines.ts';
+import { readFacts } from '../../../shared/machine/cluster-facts.ts';
+import { machinesByLog, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { withStores } from '../../../shared/kv/log.ts';
 import { store as storeMachine, STORE_MACHINE } from '../../../shared/kv/machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
@@ -162,7 +163,7 @@ class LearnerProcess implements RunningLearner {
       this.#readiness.deafness(),
     );
     this.#subscriptions = new Subscriptions(this.#node, host);
-    this.#backup = new ReportedBackup(host.clock);
+    this.#backup = new ReportedBackup(host.clock, () => store.view(STORES_LOG, readFacts));
     this.#status = new StatusPages({
       host,
       node: this.#node,

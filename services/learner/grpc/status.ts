@@ -77,7 +77,7 @@ export class StatusPages {
     this.#missing = reused(findMissing, logs, host.clock);
   }
 
-  status(): LearnerServiceStatusResponse {
+  status(): Omit<LearnerServiceStatusResponse, 'backupExpected'> {
     const { host, node, proposers, subscriptions, storeBytes, stores } = this.#options;
     const { store, stopped } = node;
     return {

@@ -60,6 +60,14 @@ export function folderTarget(path: string): Target {
       }
     },
 
+    async has(name: string): Promise<boolean> {
+      try {
+        return (await fileOf(name)).length > 0;
+      } catch (error) {
+        throw failure(`look for ${join(folder, name)}`, error);
+      }
+    },
+
     async list(): Promise<StoredFile[]> {
       try {
         const all = (await unlessMissing(readdir(folder))) ?? [];

@@ -26,6 +26,8 @@ export interface Target {
    * FAILED_PRECONDITION if the key is wrong or missing. The reader may stop early.
    */
   get(name: string): AsyncIterable<Uint8Array>;
+  /** Whether the file exists. Unlike `list`, this takes one request. */
+  has(name: string): Promise<boolean>;
   /** All files, sorted by name. None if the folder is not there. */
   list(): Promise<StoredFile[]>;
   /** Does nothing if there is no such file. */

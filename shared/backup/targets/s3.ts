@@ -82,6 +82,16 @@ export function s3Target(Bucket: string, prefix: string): Target {
       }
     },
 
+    async has(name: string): Promise<boolean> {
+      try {
+        await client.send(new s3.HeadObjectCommand(objectOf(name)));
+        return true;
+      } catch (error) {
+        if (error instanceof s3.S3ServiceException && error.name === 'NotFound') return false;
+        return failing(`look for ${where}/${name}`)(error);
+      }
+    },
+
     async list(): Promise<StoredFile[]> {
       const files: StoredFile[] = [];
       let ContinuationToken: string | undefined;

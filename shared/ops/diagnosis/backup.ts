@@ -1,8 +1,8 @@
-/** How old the backup is, by what `synod backup` has told the learners. */
+/** What is wrong with the backup, by what `synod backup` has told the learners. */
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
 import { answering } from '../member.ts';
 import type { Member } from '../member.ts';
-import type { Problem } from './findings.ts';
+import type { Finding, Problem } from './findings.ts';
 
 /** As in the alert SynodBackupOld. */
 export const BACKUP_OLD_MS = 5 * 60_000;
@@ -13,7 +13,19 @@ export function backupOf(members: readonly Member[]): BackupReport | undefined {
   return reports.sort((a, b) => a.ageMs - b.ageMs)[0];
 }
 
-export function backupProblems(backup: BackupReport | undefined): Problem[] {
-  if (backup === undefined || backup.ageMs <= BACKUP_OLD_MS) return [];
-  return [{ code: 'backup-old', minutes: Math.floor(backup.ageMs / 60_000) }];
+export function* backupProblems(members: readonly Member[]): Generator<Problem> {
+  const backup = backupOf(members);
+  if (backup === undefined) {
+    if (answering('learner', members).some(({ said }) => said.status.backupExpected)) yield { code: 'backup-silent' };
+    return;
+  }
+  const { failure, spans, ageMs, missing } = backup;
+  if (failure !== '') yield { code: 'backup-failing', why: failure };
+  else if (spans.length === 0) yield { code: 'backup-empty' };
+  if (spans.length > 0 && ageMs > BACKUP_OLD_MS) yield { code: 'backup-old', minutes: Math.floor(ageMs / 60_000) };
+  if (missing !== '') yield { code: 'backup-incomplete', why: missing };
+}
+
+export function isAboutBackup({ reason }: Finding): boolean {
+  return reason.code.startsWith('backup-');
 }

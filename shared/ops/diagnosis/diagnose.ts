@@ -48,7 +48,7 @@ export interface Diagnosis {
   readonly voters: Voters;
   readonly hearings: readonly Hearing[];
   readonly logs: readonly LogHealth[];
-  /** Undefined: no learner that answers knows of one. */
+  /** Undefined: no learner that answers has a report of one. */
   readonly backup: BackupReport | undefined;
 }
 
@@ -73,7 +73,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ...linkFindings(hearings, away.map(whoOf)),
     ...otherLinkFindings(members),
     ...ofLogs,
-    ...[...clusterProblems(listed, voters, holding), ...backupProblems(backup)].map((problem) => finding(problem)),
+    ...[...clusterProblems(listed, voters, holding), ...backupProblems(members)].map((problem) => finding(problem)),
   ];
   const findings = found
     .map((each): Finding => (isEffect(each, found, members, voters) ? { ...each, severity: 'info' } : each))

@@ -86,7 +86,11 @@ export type Problem =
   | { readonly code: 'few-holders'; readonly needed: number }
   /** The acceptors survive `losses`, but trimmed values are on only `copies` of the `learners`. */
   | { readonly code: 'few-copies'; readonly losses: number; readonly copies: number; readonly learners: number }
+  | { readonly code: 'backup-silent' }
+  | { readonly code: 'backup-failing'; readonly why: string }
+  | { readonly code: 'backup-empty' }
   | { readonly code: 'backup-old'; readonly minutes: number }
+  | { readonly code: 'backup-incomplete'; readonly why: string }
   | { readonly code: 'not-ready'; readonly why: string }
   | { readonly code: 'not-asked'; readonly role: RoleName }
   | { readonly code: 'learner-unlisted'; readonly learner: number; readonly why: string }
@@ -151,7 +155,11 @@ export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   'not-ready': { severity: 'warning', isInSummary: true },
   'leader-lost': { severity: 'error', graceMs: 1.5 * tickMs },
   'not-elected': { severity: 'error', graceMs: 1.5 * tickMs },
-  'backup-old': { severity: 'warning' },
+  'backup-silent': { severity: 'warning', isInSummary: true },
+  'backup-failing': { severity: 'warning', isInSummary: true },
+  'backup-empty': { severity: 'warning', isInSummary: true },
+  'backup-old': { severity: 'warning', isInSummary: true },
+  'backup-incomplete': { severity: 'info' },
   'lacks-quorum': { severity: 'info', isInSummary: true },
   'proposers-partitioned': { severity: 'info', isInSummary: true },
   'learners-partitioned': { severity: 'info', isInSummary: true },

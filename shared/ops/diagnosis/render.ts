@@ -37,6 +37,11 @@ export function lineOf(finding: Pick<Finding<Reason>, 'reason' | 'member'>, ...c
   return advice === '' ? what : `${what.replace(/\.$/, '')}. ${advice}`;
 }
 
+const CHECK_BACKUP = text(
+  'Check that synod backup runs, and read its log. If you have ended it for good, run synodctl backup forget.',
+  '请检查备份进程是否在运行，并查看其日志。如果已有意停用备份，请运行 synodctl backup forget。',
+);
+
 const SUMMARY_FINDINGS_MAX = 5;
 
 /** The first line of `synodctl status`, and the word with which it begins. */
@@ -463,13 +468,25 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       ],
     };
   },
+  'backup-silent': () => ({
+    en: ['no backup', 'a backup is expected, but none has reported since the learners started', CHECK_BACKUP.en],
+    zh: ['没有备份', '集群应有备份，但学习者启动后没有收到任何备份的报告', CHECK_BACKUP.zh],
+  }),
+  'backup-failing': () => ({
+    en: ['backup fails', 'the backup fails', CHECK_BACKUP.en],
+    zh: ['备份失败', '备份失败', CHECK_BACKUP.zh],
+  }),
+  'backup-empty': () => ({
+    en: ['backup is empty', 'the backup has no complete snapshot yet', 'Nothing can be restored until it has one.'],
+    zh: ['备份为空', '备份还没有完整的快照', '在此之前无法恢复任何数据。'],
+  }),
   'backup-old': ({ minutes }) => ({
-    en: [
-      'backup is old',
-      `the backup lacks the last ${minutes} minutes`,
-      'Check that synod backup runs, and read its log.',
-    ],
-    zh: ['备份过旧', `备份缺少最近 ${minutes} 分钟的数据`, '请检查备份进程是否在运行，并查看其日志。'],
+    en: ['backup is old', `the backup lacks the last ${minutes} minutes`, CHECK_BACKUP.en],
+    zh: ['备份过旧', `备份缺少最近 ${minutes} 分钟的数据`, CHECK_BACKUP.zh],
+  }),
+  'backup-incomplete': () => ({
+    en: ['backup lacks a file', 'the backup has lost a file', 'synodctl backup list shows what can be restored.'],
+    zh: ['备份缺少文件', '备份丢失了文件', 'synodctl backup list 会列出可以恢复的时段。'],
   }),
   'not-ready': (_, who) => ({ en: ['not ready', `${who.en} is not ready`], zh: ['未就绪', `${who.zh} 未就绪`] }),
   'not-asked': ({ role }) => ({

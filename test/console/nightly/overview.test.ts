@@ -119,10 +119,18 @@ test('the backup is shown with its age and its spans, and an old one is a proble
     { fromMs: at('08:00:00'), toMs: at('09:30:05') },
     { fromMs: at('10:00:00'), toMs: at('11:00:00') },
   ];
-  const report = (ageMs: number): Promise<unknown> => {
-    const request = { header: clientHeader(), report: { target: 's3://<b>/prod', ageMs, bytes: 2_048, spans } };
+  const report = (ageMs: number, failure = ''): Promise<unknown> => {
+    const request = {
+      header: clientHeader(),
+      report: { target: 's3://<b>/prod', ageMs, bytes: 2_048, spans, failure, missing: '' },
+    };
     return ask({}, 'learner', learner!.address, LearnerServiceService.reportBackup, request, HANGS_MS);
   };
+  const backup = { header: clientHeader(), machine: 'stores', command: Buffer.from('{"backup":"expected"}') };
+  await ask({}, 'learner', learner!.address, LearnerServiceService.execute, backup, HANGS_MS);
+  await card.getByText('A backup is expected, but none has reported').waitFor();
+  await report(0, 'the disk is full');
+  await card.getByText('The backup fails. the disk is full').waitFor();
   await tells('the backup lacks the last', () => report(3 * 3_600_000));
   await card.getByText('Its newest point is 3 h old.').waitFor();
   await card.getByText('s3://<b>/prod · 2.0 KiB').waitFor();

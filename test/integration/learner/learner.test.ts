@@ -349,16 +349,13 @@ describe('for operators', () => {
     });
   });
 
-  test('the report of a backup is passed on in the status and the metrics', async () => {
-    const report = { target: '/backup', ageMs: 2_000, bytes: 77, spans: [{ fromMs: 1, toMs: 2 }] };
+  test('a report of a backup is required, and is not passed on while no backup is expected', async () => {
+    const report = { target: '/backup', ageMs: 2_000, bytes: 77, spans: [], failure: '', missing: '' };
     const empty = client.unary(service.reportBackup, { header: undefined, report: undefined }, call);
     await expect(empty).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     await client.unary(service.reportBackup, { header: undefined, report }, call);
-    const { backup } = await client.unary(service.status, { header: undefined }, call);
-    expect(backup).toEqual({ ...report, ageMs: expect.any(Number) });
-    expect(backup!.ageMs).toBeGreaterThanOrEqual(2_000);
-    const metrics = await (await getPage(`http://${learner.http}/metrics`)).text();
-    expect(metrics).toMatch(/^synod_learner_backup_timestamp_seconds\S* \d{10}$/m);
+    const { backup, backupExpected } = await client.unary(service.status, { header: undefined }, call);
+    expect([backup, backupExpected]).toEqual([undefined, false]);
   });
 
   test('a learner forgets one disk at a time: its calls go before those of clients at the acceptors', async () => {

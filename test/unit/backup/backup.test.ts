@@ -6,7 +6,7 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Follower } from '../../../services/backup/follower.ts';
 import { parseTime } from '../../../services/cli/time.ts';
 import { isoTime, readCatalog } from '../../../shared/backup/catalog.ts';
@@ -43,6 +43,7 @@ beforeEach(async () => {
   await cluster.rounds(follower, 2);
 });
 afterEach(() => {
+  jest.restoreAllMocks();
   rmSync(root, { recursive: true, force: true });
 });
 
@@ -395,5 +396,37 @@ describe('the command line', () => {
       parseTime(text, '--at', BEGIN),
     );
     expect(times).toEqual([BEGIN, new Date(2027, 0, 5, 9).getTime(), BEGIN - 600_000]);
+  });
+
+  test('a duration may have several parts, and a time may name its zone', () => {
+    const times = ['1h30m5s', '2026-10-25 01:59[Europe/Berlin]', '2026-10-25 03:00[Europe/Berlin]'];
+    expect(times.map((text) => isoTime(parseTime(text, '--at', BEGIN)))).toEqual([
+      '2027-01-05T07:29:55.000Z',
+      '2026-10-24T23:59:00.000Z',
+      '2026-10-25T02:00:00.000Z',
+    ]);
+  });
+
+  test.each([
+    ['2026-10-25 02:30', 'Europe/Berlin', /occurs twice .* 2026-10-25T02:30:00\+02:00 or 2026-10-25T02:30:00\+01:00$/],
+    ['2026-03-29 02:30', 'Europe/Berlin', /does not exist in the time zone Europe.Berlin/],
+    ['2026-07-01 12:00', 'Berlin', /the time zone "Berlin" is not known/],
+  ])('%s is refused in %s, as a local time and with the zone in brackets', (time, zone, cause) => {
+    expect(() => parseTime(`${time}[${zone}]`, '--at', BEGIN)).toThrow(cause);
+    jest.replaceProperty(process, 'env', { ...process.env, TZ: zone });
+    expect(() => parseTime(time, '--at', BEGIN)).toThrow(cause);
+  });
+
+  test('a dry run shows the point and writes nothing, and finds what would make the restore fail', async () => {
+    const [b = 0, c = 0] = await write('b', 'c');
+    const dryRun = (...args: string[]) => backup('restore', '--dry-run', '--json', '--scratch', root, ...args);
+    const { code, said } = await dryRun('--at', isoTime(b + 500), '--into', join(root, 'new'));
+    expect([code, JSON.parse(said)]).toEqual([0, { cluster: 'followed', at: isoTime(b + 500), time: isoTime(b) }]);
+    expect(readdirSync(root)).toEqual(['backup']);
+    const refused = (cause: string): object => ({ code: 1, said: expect.stringContaining(cause) });
+    expect(await dryRun('--at', isoTime(c + 1))).toEqual(refused('the backup ends earlier'));
+    expect(await dryRun('--revision', '9')).toEqual(refused('as far as revision 4'));
+    writeFileSync(join(folder, fileOf(4)), 'damaged');
+    expect(await dryRun()).toEqual(refused('000000000004-'));
   });
 });

@@ -215,11 +215,24 @@ test('what a member says itself is kept apart from the sentences, which are whol
 
 test('the backup is the newest that a learner knows of, with its latest spans first, and is amber when old', () => {
   const spans = [1, 2, 3, 4, 5, 6].map((at) => ({ fromMs: 10 * at, toMs: 10 * at + 5 }));
-  const aged = (ageMs: number): object => ({ backup: { target: 's3://b/prod', bytes: 7, ageMs, spans } });
+  const aged = (ageMs: number): object => ({
+    backup: { target: 's3://b/prod', bytes: 7, ageMs, spans, failure: '', missing: '' },
+  });
   const { backup } = after({ says: { l1: aged(900_000), l2: aged(2_000) } });
   expect(backup).toMatchObject({ health: 'good', target: 's3://b/prod', ageMs: 2_000, spans: { total: 6 } });
   expect(backup?.spans.shown.map(({ fromMs }) => fromMs)).toEqual([60, 50, 40, 30, 20]);
   expect([after({ says: { l1: aged(900_000) } }).backup?.health, after({}).backup]).toEqual(['warn', undefined]);
+});
+
+test('a backup that is expected and silent, or that fails, is amber and a trouble', () => {
+  const silent = after({ says: { l1: { backupExpected: true } } });
+  expect(silent.backup).toMatchObject({ health: 'warn', target: '', spans: { total: 0 } });
+  expect(silent.troubles.shown.map(({ kind }) => kind)).toEqual(['backup-silent']);
+  const spans = [{ fromMs: 1, toMs: 2 }];
+  const report = { target: '/backup', bytes: 7, ageMs: 0, spans, failure: 'the disk is full', missing: '' };
+  const failing = after({ says: { l1: { backupExpected: true, backup: report } } });
+  expect(failing.backup).toMatchObject({ health: 'warn', problems: [{ quote: 'the disk is full', isWarning: true }] });
+  expect(failing.troubles.shown.map(({ kind }) => kind)).toEqual(['backup-failing']);
 });
 
 test('a proposer that reaches fewer acceptors than another is named', () => {

@@ -707,19 +707,34 @@ test.each<[string, World, string, string | undefined]>([
   expect([summaryOf(diagnosis).code, prospectOfStandbys(diagnosis)]).toEqual([code, prospect]);
 });
 
-test.each([
-  [[undefined, undefined], undefined, []],
-  [[3_600_000, 2_000], 2_000, []],
-  [[undefined, 420_000], 420_000, ['backup-old']],
-])('learners that know a backup of the ages %j: it is %j ms old, with the findings %j', (ages, ageMs, codes) => {
-  const members = cluster({});
-  for (const { id, said } of members) {
-    const age = ages[id - 1];
-    if (typeof said !== 'string' && said.role === 'learner' && age !== undefined)
-      said.status.backup = { target: '/backup', ageMs: age, bytes: 1, spans: [] };
-  }
-  const { backup, findings } = diagnose({ members });
-  const found = findings.map(({ reason }) => reason.code).filter((code) => code.startsWith('backup'));
-  // It is no reason to doubt the cluster.
-  expect([backup?.ageMs, found, codesOf(members)]).toEqual([ageMs, codes, ['ok']]);
+describe('the backup', () => {
+  const sound = {
+    target: '/backup',
+    ageMs: 2_000,
+    bytes: 1,
+    spans: [{ fromMs: 1, toMs: 2 }],
+    failure: '',
+    missing: '',
+  };
+  const empty = { spans: [], ageMs: Date.parse('2027-01-05') };
+
+  test.each<[string, boolean, (Partial<typeof sound> | undefined)[], string[]]>([
+    ['none is expected', false, [], []],
+    ['one learner has an old report', true, [{ ageMs: 3_600_000 }, {}], []],
+    ['the only report is old', true, [undefined, { ageMs: 420_000 }], ['backup-old']],
+    ['no learner has a report', true, [], ['backup-silent']],
+    ['it has no snapshot yet', true, [empty], ['backup-empty']],
+    ['it has never worked', true, [{ ...empty, failure: 'denied' }], ['backup-failing']],
+    ['snapshots fail while segments go on', true, [{ failure: 'the disk is full' }], ['backup-failing']],
+    ['it has got over the loss of a file', true, [{ missing: '1.snapshot is missing' }], []],
+  ])('is in the first line only if it does not work: %s', (_, isExpected, reports, codes) => {
+    const members = cluster({});
+    for (const { id, said } of members) {
+      if (typeof said === 'string' || said.role !== 'learner') continue;
+      const report = reports[id - 1];
+      said.status.backupExpected = isExpected;
+      said.status.backup = report && { ...sound, ...report };
+    }
+    expect(codesOf(members)).toEqual(['ok', ...codes]);
+  });
 });

@@ -69,6 +69,10 @@ const EXAMPLES: { readonly [R in Reason as R['code']]: Omit<R, 'code'> } = {
   'learner-unlisted': { learner: 3, why },
   'peers-unheard': { peers },
   'journal-filling': {},
+  'backup-silent': {},
+  'backup-failing': { why },
+  'backup-empty': {},
+  'backup-incomplete': { why },
   'backup-old': { minutes: 7 },
   'versions-differ': { versions: ['1', '2'] },
 };

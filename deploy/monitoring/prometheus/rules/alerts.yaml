@@ -540,20 +540,34 @@ groups:
             {{ $value | humanizeTimestamp }}. After that, it gets no new connections to other members, clients or Prometheus.
           runbook: docs/run/alerts.md#synodcertificateexpires
 
-      # The metric is 0 until a backup has reported to a learner. So this looks at the last day, or it would end when learners restart.
+      # The timestamp is 0 after a learner's restart, and no metric is there during it. So this looks at the last five minutes.
       - alert: SynodBackupOld
         expr: |-
-          time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 300
+          time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[5m])) > 300
           and
-          max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[1d])) > 0
+          max by (cluster) (max_over_time(synod_learner_backup_expected[5m])) == 1
+        for: 1m
         labels:
           severity: warning
         annotations:
           summary: The backup of cluster {{ $labels.cluster }} is old
           description: >-
-            The newest point to which cluster {{ $labels.cluster }} can be restored is {{ $value | humanizeDuration }} old.
-            What was written since then is in no backup.
+            Cluster {{ $labels.cluster }} is meant to have a backup, and none has reported a point to restore from the last five
+            minutes. What was written since then is in no backup.
           runbook: docs/run/alerts.md#synodbackupold
+
+      - alert: SynodBackupFailing
+        expr: |-
+          min by (cluster) (synod_learner_backup_failing and synod_learner_backup_timestamp_seconds > time() - 300) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of cluster {{ $labels.cluster }} fails
+          description: >-
+            For five minutes, synod backup has reported a failure for cluster {{ $labels.cluster }}, such as a snapshot for which
+            its disk has no room. synodctl status shows the cause.
+          runbook: docs/run/alerts.md#synodbackupfailing
 
       - alert: SynodFaultsOnPurpose
         expr: |-

@@ -216,29 +216,84 @@ tests:
               description: 'At learner 1 of cluster hurt, large logs wait for space, and a write to a store raises the alarm NOSPACE.'
               runbook: 'docs/run/alerts.md#synodlearnerdisknearlyfull'
               summary: 'The disk of learner 1 of cluster hurt is nearly full'
-  # SynodBackupOld: a backup that stops after a minute, and a learner that forgets it in a restart. One learner that hears of it is
-  # enough, and a cluster may have none.
+  # SynodBackupOld: a backup that stops after a minute, and a learner that restarts much later. One learner that hears of the
+  # backup is enough, a restart beside a working backup is no fault, and a cluster may have none.
   - interval: 15s
     input_series:
       - series: 'synod_learner_backup_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
-        values: '0+15x4 60+0x20 0+0x40'
+        values: '0+15x4 60+0x40 stale _x7 0+0x120'
+      - series: 'synod_learner_backup_expected{cluster="hurt",role="learner",id="1"}'
+        values: '1+0x45 stale _x7 1+0x120'
       - series: 'synod_learner_backup_timestamp_seconds{cluster="calm",role="learner",id="1"}'
-        values: '0+15x60'
+        values: '0+15x39 0+0x7 720+15x120'
       - series: 'synod_learner_backup_timestamp_seconds{cluster="calm",role="learner",id="2"}'
-        values: '15+0x60'
+        values: '15+0x120'
+      - series: 'synod_learner_backup_expected{cluster="calm",role="learner",id="1"}'
+        values: '1+0x120'
       - series: 'synod_learner_backup_timestamp_seconds{cluster="without",role="learner",id="1"}'
-        values: '0+0x60'
+        values: '0+0x120'
+      - series: 'synod_learner_backup_expected{cluster="without",role="learner",id="1"}'
+        values: '0+0x120'
     alert_rule_test:
       - eval_time: 5m45s
         alertname: SynodBackupOld
         exp_alerts: []
-      - eval_time: 11m
+      - eval_time: 11m45s
         alertname: SynodBackupOld
+        exp_alerts: &backupOld
+          - exp_labels:
+              severity: warning
+              cluster: hurt
+            exp_annotations:
+              description: 'Cluster hurt is meant to have a backup, and none has reported a point to restore from the last five minutes. What was written since then is in no backup.'
+              runbook: 'docs/run/alerts.md#synodbackupold'
+              summary: 'The backup of cluster hurt is old'
+      - eval_time: 13m
+        alertname: SynodBackupOld
+        exp_alerts: *backupOld
+      - eval_time: 30m
+        alertname: SynodBackupOld
+        exp_alerts: *backupOld
+  # SynodBackupOld: a backup that has never worked, until an operator withdraws it.
+  - interval: 15s
+    input_series:
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
+        values: '0+0x120'
+      - series: 'synod_learner_backup_expected{cluster="hurt",role="learner",id="1"}'
+        values: '0+0x39 1+0x39 0+0x40'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SynodBackupOld
+        exp_alerts: *backupOld
+      - eval_time: 26m
+        alertname: SynodBackupOld
+        exp_alerts: []
+  # SynodBackupFailing: snapshots fail while segments go on. A learner whose last report is old does not count.
+  - interval: 15s
+    input_series:
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
+        values: '0+15x60'
+      - series: 'synod_learner_backup_failing{cluster="hurt",role="learner",id="1"}'
+        values: '1+0x60'
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="calm",role="learner",id="1"}'
+        values: '0+15x60'
+      - series: 'synod_learner_backup_failing{cluster="calm",role="learner",id="1"}'
+        values: '1+0x8 0+0x52'
+      - series: 'synod_learner_backup_timestamp_seconds{cluster="calm",role="learner",id="2"}'
+        values: '15+0x60'
+      - series: 'synod_learner_backup_failing{cluster="calm",role="learner",id="2"}'
+        values: '1+0x60'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: SynodBackupFailing
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: SynodBackupFailing
         exp_alerts:
           - exp_labels:
               severity: warning
               cluster: hurt
             exp_annotations:
-              description: 'The newest point to which cluster hurt can be restored is 10m 0s old. What was written since then is in no backup.'
-              runbook: 'docs/run/alerts.md#synodbackupold'
-              summary: 'The backup of cluster hurt is old'
+              description: 'For five minutes, synod backup has reported a failure for cluster hurt, such as a snapshot for which its disk has no room. synodctl status shows the cause.'
+              runbook: 'docs/run/alerts.md#synodbackupfailing'
+              summary: 'The backup of cluster hurt fails'

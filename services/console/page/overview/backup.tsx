@@ -1,6 +1,6 @@
-/** How old the backup is, and what can be restored from it. */
+/** How old the backup is, what is wrong with it, and what can be restored from it. */
 import type { VNode } from 'preact';
-import type { Overview } from '../../api/overview.ts';
+import type { Backup as Shown, Overview } from '../../api/overview.ts';
 import { t } from '../language.ts';
 import { State } from '../parts/state.tsx';
 import { duration, moment, size } from '../units.ts';
@@ -16,14 +16,36 @@ export function Backup({ overview: { backup } }: { readonly overview: Pick<Overv
         <code>synod backup</code>
       </p>
     );
-  const { health, target, ageMs, bytes, spans } = backup;
+  const { health, problems, target, ageMs, bytes, spans } = backup;
   const age = duration(ageMs);
   return (
     <div class="ov-backup">
-      <State health={health}>{t(`Its newest point is ${age} old.`, `最新的恢复点在 ${age} 前。`)}</State>
-      <p class="muted">
-        <code>{target}</code> · {size(bytes)}
-      </p>
+      {spans.total > 0 && (
+        <State health={health}>{t(`Its newest point is ${age} old.`, `最新的恢复点在 ${age} 前。`)}</State>
+      )}
+      {problems.map(({ title, quote, isWarning }) => {
+        const words = `${t(title.en, title.zh)} ${quote}`;
+        return isWarning ? (
+          <State key={title.en} health="warn">
+            {words}
+          </State>
+        ) : (
+          <p key={title.en}>{words}</p>
+        );
+      })}
+      {target !== '' && (
+        <p class="muted">
+          <code>{target}</code> · {size(bytes)}
+        </p>
+      )}
+      {spans.total > 0 && <Spans spans={spans} />}
+    </div>
+  );
+}
+
+function Spans({ spans }: Pick<Shown, 'spans'>): VNode {
+  return (
+    <>
       <h3>{t('Any moment of these spans can be restored', '可恢复到以下时段内的任一时刻')}</h3>
       <ul>
         {spans.shown.map(({ fromMs, toMs }) => (
@@ -41,6 +63,6 @@ export function Backup({ overview: { backup } }: { readonly overview: Pick<Overv
           </>
         )}
       </p>
-    </div>
+    </>
   );
 }

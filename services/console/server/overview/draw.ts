@@ -1,4 +1,5 @@
 /** The parts of a diagnosis as the page takes them, for a running cluster and for a recording alike. */
+import { isAboutBackup } from '../../../../shared/ops/diagnosis/backup.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { isPartialOutage } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { Finding, Reason } from '../../../../shared/ops/diagnosis/findings.ts';
@@ -89,9 +90,18 @@ export function lagOf(member: Who, { findings }: Diagnosis): Extract<Reason, { c
 }
 
 export function backupOf({ backup, findings }: Diagnosis): Backup | undefined {
-  if (backup === undefined) return undefined;
-  const health = findings.some(({ reason }) => reason.code === 'backup-old') ? 'warn' : 'good';
-  return { ...backup, health, target: quoted(backup.target), spans: firstOf(backup.spans.toReversed(), SHOWN.spans) };
+  const problems = findings.filter(isAboutBackup).map((finding) => {
+    const { en, zh } = wordsOf(finding, 'title');
+    return {
+      title: sentence(en, zh),
+      quote: quoted(render(finding, 'en').quote),
+      isWarning: finding.severity !== 'info',
+    };
+  });
+  if (backup === undefined && problems.length === 0) return undefined;
+  const { target = '', ageMs = 0, bytes = 0, spans = [] } = backup ?? {};
+  const health = problems.some(({ isWarning }) => isWarning) ? 'warn' : 'good';
+  return { health, problems, target: quoted(target), ageMs, bytes, spans: firstOf(spans.toReversed(), SHOWN.spans) };
 }
 
 export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): Hearing {

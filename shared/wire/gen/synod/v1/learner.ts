@@ -142,12 +142,19 @@ export interface CatchUpEnd {
 export interface BackupReport {
   /** Its folder or URL. */
   target: string;
-  /** The age of the newest point that can be restored. In a status, it includes the time since the report. */
+  /**
+   * The age of the newest point that can be restored. In a status, it includes the time since the report. If `spans` is empty,
+   * no such point is known, and this is the time since 1970.
+   */
   ageMs: number;
   /** The size of all its files. */
   bytes: number;
   /** Oldest first. A learner keeps the newest 100. */
   spans: RestorableSpan[];
+  /** Why the backup cannot do its work at present. Empty while it works. */
+  failure: string;
+  /** The first file that the backup should have and does not. Empty if there is none. */
+  missing: string;
 }
 
 /** Every moment from one time to another can be restored. Milliseconds since 1970, by the clock of `synod backup`. */
@@ -978,7 +985,7 @@ export const CatchUpEnd: MessageFns<CatchUpEnd> = {
 };
 
 function createBaseBackupReport(): BackupReport {
-  return { target: "", ageMs: 0, bytes: 0, spans: [] };
+  return { target: "", ageMs: 0, bytes: 0, spans: [], failure: "", missing: "" };
 }
 
 export const BackupReport: MessageFns<BackupReport> = {
@@ -994,6 +1001,12 @@ export const BackupReport: MessageFns<BackupReport> = {
     }
     for (const v of message.spans) {
       RestorableSpan.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.failure !== "") {
+      writer.uint32(42).string(message.failure);
+    }
+    if (message.missing !== "") {
+      writer.uint32(50).string(message.missing);
     }
     return writer;
   },
@@ -1041,6 +1054,22 @@ export const BackupReport: MessageFns<BackupReport> = {
             }
 
             message.spans.push(RestorableSpan.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.failure = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.missing = reader.string();
             continue;
           }
         }

@@ -60,7 +60,10 @@ export interface ReadResponse {
 export interface SubscribeRequest {
   header: Header | undefined;
   log: string;
-  /** 0: from the first slot that is kept. Any other slot below that one is OUT_OF_RANGE. */
+  /**
+   * 0: from the first slot that is kept. Any other slot below that one is OUT_OF_RANGE. In a cluster that a restore has made, so is
+   * a slot beyond the end of the log.
+   */
   from: number;
   /** Includes no-ops, duplicates and sessions. Otherwise, each proposal is returned once. */
   all: boolean;
@@ -182,12 +185,14 @@ export interface LearnerServiceStatusResponse {
   lacksProposer: boolean;
   /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. */
   unappliedLogs: number;
-  /** Absent: no backup has been reported to this learner since its start. */
+  /** Absent: no backup is expected, or none has been reported to this learner since its start. */
   backup?:
     | BackupReport
     | undefined;
   /** The proposers that it knows, and whether it is connected to them. Nothing is due on these links, so they have no times. */
   proposers: Link[];
+  /** `synod backup` or an operator has recorded that the cluster is meant to have a backup. */
+  backupExpected: boolean;
 }
 
 export interface ReportBackupRequest {
@@ -1247,6 +1252,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     unappliedLogs: 0,
     backup: undefined,
     proposers: [],
+    backupExpected: false,
   };
 }
 
@@ -1317,6 +1323,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     for (const v of message.proposers) {
       Link.encode(v!, writer.uint32(186).fork()).join();
+    }
+    if (message.backupExpected !== false) {
+      writer.uint32(240).bool(message.backupExpected);
     }
     return writer;
   },
@@ -1508,6 +1517,14 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.proposers.push(Link.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.backupExpected = reader.bool();
             continue;
           }
         }
