@@ -26,7 +26,7 @@ export class Folder {
     this.#cluster = await startCluster({
       data: this.data,
       portBase,
-      learners: learnersIn(this.data),
+      learners: learnersIn(this.data)!,
       restart: false,
       roleCommand: (role) => ({ command: process.execPath, arguments: [main(role)] }),
     });

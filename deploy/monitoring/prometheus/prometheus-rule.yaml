@@ -438,7 +438,10 @@ spec:
             description: Cluster {{ $labels.cluster }} is meant to have a backup, and none has reported a point to restore from the last five minutes. What was written since then is in no backup.
             runbook: docs/run/alerts.md#synodbackupold
         - alert: SynodBackupFailing
-          expr: min by (cluster) (synod_learner_backup_failing and synod_learner_backup_timestamp_seconds > time() - 300) == 1
+          expr: |-
+            max by (cluster) (synod_learner_backup_failing and topk by (cluster) (1, synod_learner_backup_timestamp_seconds)) == 1
+            and
+            time() - max by (cluster) (synod_learner_backup_timestamp_seconds) <= 300
           for: 5m
           labels:
             severity: warning

@@ -556,9 +556,12 @@ groups:
             minutes. What was written since then is in no backup.
           runbook: docs/run/alerts.md#synodbackupold
 
+      # The learner with the newest report counts. A backup that also has no recent point is left to the alert above.
       - alert: SynodBackupFailing
         expr: |-
-          min by (cluster) (synod_learner_backup_failing and synod_learner_backup_timestamp_seconds > time() - 300) == 1
+          max by (cluster) (synod_learner_backup_failing and topk by (cluster) (1, synod_learner_backup_timestamp_seconds)) == 1
+          and
+          time() - max by (cluster) (synod_learner_backup_timestamp_seconds) <= 300
         for: 5m
         labels:
           severity: warning

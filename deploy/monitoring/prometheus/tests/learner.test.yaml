@@ -219,7 +219,7 @@ tests:
   # SynodBackupOld: a backup that stops after a minute, and a learner that restarts much later. One learner that hears of the
   # backup is enough, a restart beside a working backup is no fault, and a cluster may have none.
   - interval: 15s
-    input_series:
+    input_series: &backupStops
       - series: 'synod_learner_backup_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
         values: '0+15x4 60+0x40 stale _x7 0+0x120'
       - series: 'synod_learner_backup_expected{cluster="hurt",role="learner",id="1"}'
@@ -248,15 +248,19 @@ tests:
               description: 'Cluster hurt is meant to have a backup, and none has reported a point to restore from the last five minutes. What was written since then is in no backup.'
               runbook: 'docs/run/alerts.md#synodbackupold'
               summary: 'The backup of cluster hurt is old'
+  # SynodBackupOld stays after that restart.
+  - interval: 15s
+    input_series: *backupStops
+    alert_rule_test:
       - eval_time: 13m
         alertname: SynodBackupOld
         exp_alerts: *backupOld
       - eval_time: 30m
         alertname: SynodBackupOld
         exp_alerts: *backupOld
-  # SynodBackupOld: a backup that has never worked, until an operator withdraws it.
+  # SynodBackupOld: a backup that has never worked …
   - interval: 15s
-    input_series:
+    input_series: &backupNeverWorks
       - series: 'synod_learner_backup_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
         values: '0+0x120'
       - series: 'synod_learner_backup_expected{cluster="hurt",role="learner",id="1"}'
@@ -265,6 +269,10 @@ tests:
       - eval_time: 12m
         alertname: SynodBackupOld
         exp_alerts: *backupOld
+  # … until an operator withdraws it.
+  - interval: 15s
+    input_series: *backupNeverWorks
+    alert_rule_test:
       - eval_time: 26m
         alertname: SynodBackupOld
         exp_alerts: []
