@@ -314,7 +314,7 @@ describe('a restore', () => {
     for (const id of [2, 5, 9]) {
       const { start, roster } = await readRoster(readFolder(join(into, `acceptor-${id}`)));
       expect(roster.kind).toBe('pending');
-      expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 1 });
+      expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 2 });
     }
     expect(store.known.remembered(1)).toBeUndefined();
     await store.close();
@@ -431,11 +431,11 @@ describe('a restore', () => {
       err: expect.stringContaining(`give them up: --without ${created}`) as unknown,
     });
     expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
-    // An empty list takes its place, and knows how far revisions may have come.
+    // An empty list takes its place, and knows how far revisions may have come. Two more slots record the restore.
     const restored = await readLearnerStore(join(into, 'learner-2'));
     const slots = restored.progress(list)?.next;
     await restored.close();
-    expect(slots).toBe(3);
+    expect(slots).toBe(5);
   });
 
   test.each([
@@ -530,13 +530,13 @@ describe('a restore', () => {
       ],
       last: 11,
     });
-    expect(ends).toEqual([5, 3, 3]);
+    expect(ends).toEqual([7, 3, 3]);
     // A later store gives no revision of a deleted one again, even if that was just restored.
     expect(past.revision).toBeGreaterThan(firstRevisionAfter(1, Date.now()));
     // No slot of the new list is decided again.
     const lines: string[] = [];
     await dump(join(into, 'acceptor-1'), {}, { out: (line: string) => lines.push(line) } as unknown as Io);
-    expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=5/));
+    expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=7/));
   });
 
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
@@ -576,7 +576,7 @@ describe('a restore', () => {
     });
     expect(await restore([...whole(), '--without', 'orders'])).toMatchObject({ code: 0 });
     const store = await readLearnerStore(join(into, 'learner-2'));
-    expect([...store.logs()].map(({ log }) => log)).toEqual(['synod.probe.1']);
+    expect([...store.logs()].map(({ log }) => log)).toEqual(['synod.probe.1', 'synod.machine.stores']);
     await store.close();
   });
 
@@ -637,7 +637,7 @@ describe('a restore', () => {
     const { out } = await restore([source, '--into', into, '--cluster', 'new', '--learner', '3', '--yes']);
     expect(out).toContain(`Next: npm start -- --data ${shellText(into)} --acceptors 3 --learners 3`);
     expect(out).toContain('add --tls');
-    expect(out).toContain('stop all subscribers');
+    expect(out).toContain('set back the slots that subscribers have saved');
   });
 
   test.each([
