@@ -666,7 +666,7 @@ describe('a restore', () => {
       cluster: said.cluster,
       acceptors: 5,
       quorum: 'majority',
-      learners: 3,
+      learners: 4,
     });
   });
 });

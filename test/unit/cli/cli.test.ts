@@ -853,8 +853,14 @@ describe('operating', () => {
 
   test('status tells of stores that do not go on or are full, although it hides the logs of stores', async () => {
     const { status, logs } = LearnerServiceService;
-    const stores = [false, true].map((isFull, i) => ({ number: i + 1, url: `http://s${i}`, failure: '', isFull }));
-    stores.push({ number: 3, url: '', failure: 'its port is in use', isFull: false });
+    const stores = [false, true].map((isFull, i) => ({
+      number: i + 1,
+      url: `http://s${i}`,
+      name: 'store',
+      failure: '',
+      isFull,
+    }));
+    stores.push({ number: 3, url: '', name: 'store', failure: 'its port is in use', isFull: false });
     const said = {
       ...LearnerServiceStatusResponse.decode(new Uint8Array(0)),
       stalled: ['synod.machine.store.1'],
