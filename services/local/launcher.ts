@@ -114,7 +114,7 @@ export class Launcher<M extends Launched> {
   }
 
   /** As text, by the names of docs/reference/settings.md. */
-  settingsOf({ role, id, grpc, http, data, etcd }: Member): Record<string, string | undefined> {
+  settingsOf({ id, grpc, http, data, etcd }: Member): Record<string, string | undefined> {
     const { record, shape } = this.#plan;
     return {
       id: String(id),

@@ -27,7 +27,7 @@ let acceptors: Acceptors;
 let env: Record<string, string>;
 
 beforeAll(async () => {
-  [browser, harness] = await Promise.all([launchBrowser(), Harness.start({ tls: true, proposers: 2, learners: 1 })]);
+  [browser, harness] = await Promise.all([launchBrowser(), Harness.start({ tls: true, proposers: 2, learners: 2 })]);
   const { cluster, folder } = harness;
   const tls = filesFor(folder, 'operator/admin');
   const endpoints = cluster.members.map(({ role, grpc }) => `${role}=${grpc}`).join(',');

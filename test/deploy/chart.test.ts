@@ -47,7 +47,9 @@ rendering('the chart', () => {
     expect(changedBy('acceptors.replicas=5')).toEqual([
       'PodDisruptionBudget/synod-acceptor',
       'StatefulSet/synod-acceptor',
+      'StatefulSet/synod-learner',
     ]);
+    expect(statefulSet(scaled, 'learner').spec).toEqual({ ...statefulSet(plain, 'learner').spec, replicas: 4 });
   });
 
   test('replaces every pod when a setting changes', () => {

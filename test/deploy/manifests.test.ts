@@ -316,9 +316,9 @@ rendering('Prometheus and Grafana of kind', () => {
 rendering('production', () => {
   const objects = objectsOf('production');
 
-  test('has five acceptors, three of the others, and a priority', () => {
+  test('has five acceptors, three proposers, four learners, and a priority', () => {
     const count = (role: Role): number => statefulSet(objects, role).spec!.replicas!;
-    expect(ROLES.map(count)).toEqual([5, 3, 3]);
+    expect(ROLES.map(count)).toEqual([5, 3, 4]);
     const [priority] = ofKind<KubeObject>(objects, 'PriorityClass');
     for (const role of ROLES)
       expect(statefulSet(objects, role).spec!.template.spec!.priorityClassName).toBe(priority!.metadata.name);

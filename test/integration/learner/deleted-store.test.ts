@@ -22,7 +22,7 @@ afterEach(async () => {
 const SERVING = { 'etcd.listen': '127.0.0.1:0' };
 
 function synodctl(args: readonly string[], out: (line: string) => unknown = () => undefined): Promise<number> {
-  const io = { out, err: () => undefined, env: {}, signal: new AbortController().signal };
+  const io = { out, err: () => undefined, env: {}, piped: true, signal: new AbortController().signal };
   const at = ['--timeout', '60', '--endpoints', `learner=${cluster.at('learners', 1)}`];
   return run([...args, ...at], io as unknown as Io);
 }

@@ -102,7 +102,7 @@ async function fakeProposer(id: number): Promise<FakeProposer> {
         };
         const tallies = [{ name: 'multi.chosen', count: fake.chosen }];
         const times = [{ name: 'accept', boundsUs: [1_000, 2_000], counts: [0, fake.chosen, 0] }];
-        const zero = { led: 1, logs: 1, inFlight: 3, queued: 4, queues: [], links: [] };
+        const zero = { led: 1, logs: 1, inFlight: 3, queued: 4, queues: [], links: [], stoppedLogs: [] };
         answer(null, { process, header, ...zero, activity: { tallies, times } });
       },
       logs: (_call: unknown, answer: sendUnaryData<{ logs: never[]; more: boolean }>) => {
