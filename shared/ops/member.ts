@@ -80,8 +80,8 @@ export function isReady(said: Said): boolean {
   return (said.status.process?.notReady.length ?? 0) === 0 && (said.role !== 'acceptor' || said.status.speaks);
 }
 
-/** The checks of readiness that matter to a diagnosis: whether it gets answers from enough members of these roles. */
-export function failsCheck({ status }: Said, check: 'acceptors' | 'learners'): boolean {
+/** The checks of readiness that matter to a diagnosis: whether it gets answers from enough acceptors or learners, and whether its disk takes writes. */
+export function failsCheck({ status }: Said, check: 'acceptors' | 'learners' | 'disk'): boolean {
   return status.process?.failedChecks.includes(check) ?? false;
 }
 

@@ -41,11 +41,22 @@ export type Verdict =
   | { readonly code: 'no-proposer-ready' }
   | { readonly code: 'logs-refused'; readonly logs: readonly string[] }
   | { readonly code: 'logs-stopped'; readonly logs: readonly string[] }
-  | { readonly code: 'stores-full'; readonly stores: readonly string[] };
+  | { readonly code: 'learners-blocked' }
+  | { readonly code: 'stores-full'; readonly stores: readonly string[] }
+  | { readonly code: 'stores-unserved'; readonly stores: readonly string[] };
+
+const PARTIAL_OUTAGES: ReadonlySet<Verdict['code']> = new Set([
+  'values-missing',
+  'logs-refused',
+  'logs-stopped',
+  'learners-blocked',
+  'stores-full',
+  'stores-unserved',
+]);
 
 /** Whether the verdict is about some logs or stores only, while the others can be written. */
 export function isPartialOutage({ code }: Verdict): boolean {
-  return code === 'values-missing' || code === 'logs-refused' || code === 'logs-stopped' || code === 'stores-full';
+  return PARTIAL_OUTAGES.has(code);
 }
 
 /** `why` is what a member said itself. It is shown, and never read. */
@@ -195,5 +206,7 @@ export const STATUS_WORDS = {
   'no-proposer-ready': 'NOT READY',
   'logs-refused': 'LOGS REFUSED',
   'logs-stopped': 'LOGS STOPPED',
+  'learners-blocked': 'LEARNERS BLOCKED',
   'stores-full': 'STORE FULL',
+  'stores-unserved': 'STORE NOT SERVED',
 } as const satisfies Record<Verdict['code'], string>;

@@ -79,6 +79,10 @@ function logsText(logs: readonly string[], count = logs.length): Text {
     : text(`log ${name}`, `日志 ${name} `);
 }
 
+function storesText(stores: readonly string[]): string {
+  return `${stores.length === 1 ? 'store' : 'stores'} ${stores.join(', ')}`;
+}
+
 function statusOf([log = '']: readonly string[]): string {
   return `synodctl status --log ${shellName(log)}`;
 }
@@ -224,10 +228,26 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     en: ['some logs are stopped', `${logsText(logs).en} cannot be written`, `Other logs go on. See ${statusOf(logs)}`],
     zh: ['部分日志已停止', `${logsText(logs).zh}无法写入`, `其他日志照常运行。参见 ${statusOf(logs)}`],
   }),
+  'learners-blocked': () => ({
+    en: [
+      'no store can be written',
+      'every running learner has a full or hanging disk, or can call no proposer',
+      'Writes to stores and state machines fail until one of them works again.',
+    ],
+    zh: [
+      '所有存储都无法写入',
+      '每个运行中的学习者都存在磁盘已满、磁盘无响应或无法连接提议者的问题',
+      '在其中之一恢复之前，写入存储和状态机都会失败。',
+    ],
+  }),
+  'stores-unserved': ({ stores }) => ({
+    en: ['a store is not served', `no running learner serves ${storesText(stores)}`, 'See synodctl store list.'],
+    zh: ['有存储未提供服务', `没有运行中的学习者为存储 ${stores.join('、')} 提供服务`, '参见 synodctl store list。'],
+  }),
   'stores-full': ({ stores }) => ({
     en: [
       'a store is full',
-      `the alarm NOSPACE refuses new data in ${stores.length === 1 ? 'store' : 'stores'} ${stores.join(', ')}`,
+      `the alarm NOSPACE refuses new data in ${storesText(stores)}`,
       'Reads and deletions still work. See docs/run/alerts.md#synodstorefull',
     ],
     zh: [
@@ -455,6 +475,15 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       learners > losses
         ? text('Wait until the other learners have caught up.', '请等待其他学习者追上。')
         : text(`Add ${countText(more, 'learner')}.`, `请增加 ${more} 个学习者。`);
+    if (copies === 0)
+      return {
+        en: [
+          'too few copies',
+          'no running learner is known to hold all trimmed values',
+          'Keep the disk of every learner.',
+        ],
+        zh: ['副本太少', '没有哪个运行中的学习者已知持有全部已裁剪的值', '请保留每个学习者的磁盘。'],
+      };
     return {
       en: [
         'too few copies',

@@ -61,7 +61,8 @@ function electing(members: readonly Member[], voters: Voters): Judgment | undefi
   if (answering('proposer', members).every(({ said }) => said.status.led === 0)) return [false, { code: 'no-leaders' }];
   // No learner can hear a phase-1 quorum now, but one that runs still sends session tables.
   if (noneIs('learner', members, () => true)) return withoutLearner(voters);
-  return [true, { code: 'no-elections' }];
+  const outage = findPartialOutage(members, voters);
+  return outage === undefined ? [true, { code: 'no-elections' }] : [false, outage];
 }
 
 /** Enough acceptors can vote. What is left to go wrong is with proposers, learners and single logs. */
@@ -89,9 +90,23 @@ function findPartialOutage(members: readonly Member[], voters: Voters): Verdict 
   const refused = new Set(members.flatMap(({ said }) => refusedLogs(said)));
   const logs = [...refused].filter((log) => voters.lacksRoom(log)).sort();
   if (logs.length > 0) return { code: 'logs-refused', logs };
-  const stores = answering('learner', members).flatMap(({ said }) => said.status.stores);
-  const full = new Set(stores.filter(({ isFull }) => isFull).map(({ name }) => name));
-  return full.size > 0 ? { code: 'stores-full', stores: [...full].sort() } : undefined;
+  return findStoreOutage(members, voters);
+}
+
+/** Every write to a store goes through a learner, so a store can fail while the acceptors have room for its log. */
+function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | undefined {
+  const learners = answering('learner', members).map(({ said }) => said);
+  const areAllKnown = learners.length > 0 && !mayAnotherLearnerRun(members);
+  if (areAllKnown && learners.every((said) => failsCheck(said, 'disk') || said.status.lacksProposer))
+    return { code: 'learners-blocked' };
+  // A learner that is cut off from the acceptors keeps an alarm that has been ended since.
+  const current = learners.filter((said) => voters.canChoose(heardBy(said, 'acceptor')));
+  const full = current.flatMap(({ status }) => status.stores).filter(({ isFull }) => isFull);
+  if (full.length > 0) return { code: 'stores-full', stores: [...new Set(full.map(({ name }) => name))].sort() };
+  // A learner without `etcd.listen` lists no stores.
+  const lists = learners.map(({ status }) => status.stores).filter((stores) => stores.length > 0);
+  const unserved = common(lists.map((stores) => stores.flatMap(({ name, failure }) => (failure === '' ? [] : name))));
+  return areAllKnown && unserved.length > 0 ? { code: 'stores-unserved', stores: unserved.sort() } : undefined;
 }
 
 /** The logs that no running learner serves, and those that a proposer has stopped and no other one leads. */

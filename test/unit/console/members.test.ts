@@ -71,6 +71,15 @@ test('further losses are told apart by what is left', () => {
   ]);
 });
 
+test.each([
+  [1, 'warn', 'not on a second learner'],
+  [2, 'good', 'the loss of any one of them'],
+  [3, 'good', 'the loss of any 2 of them'],
+])('five acceptors with trimmed values on %i learners are %s: %s', (copies, health, words) => {
+  const { verdict } = quorumsOf({ ...standing('majority', 5), copies });
+  expect([verdict.health, verdict.text.en]).toEqual([health, expect.stringContaining(words)]);
+});
+
 test('a long list is cut and counted, and keeps the one quorum that is available', () => {
   const [phase2] = quorumsOf(standing('majority', 7, [1, 2, 3])).phases;
   expect([phase2?.quorums.length, phase2?.more, phase2?.verdict.text.en]).toEqual([

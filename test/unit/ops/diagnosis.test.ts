@@ -58,6 +58,10 @@ interface World {
   readonly refused?: Readonly<Record<string, readonly string[]>>;
   /** The names of the stores that have the alarm NOSPACE. */
   readonly full?: readonly string[];
+  /** Learners that have not heard of the end of that alarm, because they hear no acceptor. */
+  readonly stale?: readonly string[];
+  /** The stores that a learner has failed to serve, by the names of the learners. */
+  readonly unserved?: Readonly<Record<string, readonly string[]>>;
   /** How many learners hold the trimmed values, by the names of the acceptors that report it. Default 2. */
   readonly copies?: Readonly<Record<string, number>>;
 }
@@ -81,6 +85,8 @@ function cluster({
   stopped = {},
   refused = {},
   full = [],
+  stale = [],
+  unserved = {},
   copies = {},
 }: World): Member[] {
   const all = (
@@ -108,11 +114,12 @@ function cluster({
           queuedBytes: 0,
           connected:
             !down.includes(other.name) &&
+            !(other.role === 'acceptor' && stale.includes(each.name)) &&
             !(apart && each.role === 'learner' && other.role === 'learner') &&
             !(other.role === 'acceptor' && (each.role === 'learner' ? deaf : each.role === 'proposer' && cut)),
         }));
       const isWaiting = waiting.includes(each.name);
-      const why = isWaiting ? 'its disk is full' : notReady[each.name];
+      const why = isWaiting ? 'disk: its disk is full' : notReady[each.name];
       const process = {
         quorum: '',
         quorumSetting: setting,
@@ -139,7 +146,15 @@ function cluster({
             lacksProposer: cutOff.includes(each.name),
             journal,
             stalled: [],
-            stores: full.map((name) => ({ name, isFull: true, url: '', failure: '' })),
+            stores: [
+              {
+                number: 2,
+                name: 'shop',
+                isFull: full.includes('shop') || stale.includes(each.name),
+                url: '',
+                failure: unserved[each.name]?.includes('shop') === true ? 'its port is in use' : '',
+              },
+            ],
             stoppedLogs: stopped[each.name] ?? [],
             lost: lost[each.name] ?? [],
             lacking: lacking[each.name] ?? [],
@@ -179,7 +194,31 @@ describe('the first line of status', () => {
     ],
     ['no proposer answers', { down: ['p1', 'p2'] }, false, ['no-proposer', 'unreachable p1', 'unreachable p2']],
     ['no learner answers', { down: ['l1', 'l2'] }, false, ['no-learner', 'unreachable l1', 'unreachable l2']],
-    ['no learner has space on its disk', { waiting: ['l1', 'l2'] }, true, ['ok', 'not-ready l1', 'not-ready l2']],
+    [
+      'no learner has space on its disk',
+      { waiting: ['l1', 'l2'] },
+      false,
+      ['learners-blocked', 'not-ready l1', 'not-ready l2'],
+    ],
+    ['one learner has no space on its disk', { waiting: ['l1'] }, true, ['ok', 'not-ready l1']],
+    [
+      'the only learner that runs has no space',
+      { waiting: ['l1'], down: ['l2'] },
+      false,
+      ['learners-blocked', 'unreachable l2', 'not-ready l1'],
+    ],
+    [
+      'a learner that was not asked may have space',
+      { waiting: ['l1'], unnamed: ['l2'] },
+      true,
+      ['ok', 'not-ready l1', 'not-asked'],
+    ],
+    [
+      'no learner can call a proposer',
+      { cutOff: ['l1', 'l2'] },
+      false,
+      ['learners-blocked', 'cannot-write l1', 'cannot-write l2'],
+    ],
     [
       'one learner hears no acceptor and one is gone',
       { waiting: ['l1'], deaf: true, down: ['l2'] },
@@ -308,6 +347,9 @@ describe('the first line of status', () => {
       ['logs-stopped', 'unreachable l2', 'log-stopped l1'],
     ],
     ['a store is full', { full: ['shop'] }, false, ['stores-full']],
+    ['a learner that is cut off still has an old alarm', { stale: ['l2'] }, true, ['ok']],
+    ['one learner does not serve a store', { unserved: { l1: ['shop'] } }, true, ['ok']],
+    ['no learner serves a store', { unserved: { l1: ['shop'], l2: ['shop'] } }, false, ['stores-unserved']],
     ['five acceptors have only two learners', { acceptors: 5 }, true, ['ok', 'few-copies']],
     ['one learner lacks trimmed values', { copies: { a1: 1 } }, true, ['ok', 'few-copies']],
     ['a log is stopped at one learner', { stopped: { l1: ['x'] } }, true, ['ok', 'log-stopped l1']],
@@ -358,6 +400,12 @@ describe('the first line of status', () => {
     const summary = (world: World): string => summaryOf(diagnose({ members: cluster(world) })).summary;
     expect(summary({ full: ['shop'] })).toMatch(/^STORE FULL: .*store shop/);
     expect(summary({ stopped: { l1: ['orders'], l2: ['orders'] } })).toMatch(/^LOGS STOPPED: log orders/);
+    expect(summary({ unserved: { l1: ['shop'], l2: ['shop'] } })).toMatch(/^STORE NOT SERVED: .*store shop/);
+  });
+
+  test('does not say that losing no machine loses data', () => {
+    const { summary } = summaryOf(diagnose({ members: cluster({ copies: { a1: 0 } }) }));
+    expect(summary).toMatch(/although no running learner is known to hold all trimmed values$/);
   });
 
   test.each<[World, number | null]>([
@@ -373,6 +421,7 @@ describe('the first line of status', () => {
 
   test.each<[string, World, boolean, string]>([
     ['a leader goes on', { led: 1 }, true, 'no-elections'],
+    ['a leader goes on, but a store is full', { led: 1, full: ['shop'] }, false, 'stores-full'],
     ['nobody leads', {}, false, 'no-leaders'],
     [
       'the leader waits for a learner',

@@ -36,6 +36,8 @@ const EXAMPLES: { readonly [R in Reason as R['code']]: Omit<R, 'code'> } = {
   'logs-refused': { logs },
   'logs-stopped': { logs },
   'stores-full': { stores: ['a'] },
+  'stores-unserved': { stores: ['a', 'b'] },
+  'learners-blocked': {},
   'duplicate-id': { addresses: ['a:1', 'b:1'] },
   unreachable: { why },
   'access-denied': { why },
