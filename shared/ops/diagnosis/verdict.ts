@@ -109,10 +109,12 @@ function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | 
   return areAllKnown && unserved.length > 0 ? { code: 'stores-unserved', stores: unserved.sort() } : undefined;
 }
 
-/** The logs that no running learner serves, and those that a proposer has stopped and no other one leads. */
+/** The logs that no running learner serves or applies, and those that a proposer has stopped and no other one leads. */
 function stoppedLogs(members: readonly Member[]): string[] {
   const learners = answering('learner', members).map(({ said }) => said);
-  const unserved = mayAnotherLearnerRun(members) ? [] : common(learners.map(unservedBy));
+  const unserved = mayAnotherLearnerRun(members)
+    ? []
+    : common(learners.map((said) => [...unservedBy(said), ...said.status.stalled]));
   const proposers = answering('proposer', members).map(({ said }) => said);
   const isLed = (log: string): boolean =>
     proposers.some(({ logs }) => logs.some((each) => each.log === log && each.leading === Leading.LEADING_LEADS));

@@ -53,6 +53,7 @@ interface World {
   readonly lost?: Readonly<Record<string, readonly string[]>>;
   /** Logs of which a learner lacks what acceptors have dropped, likewise. */
   readonly lacking?: Readonly<Record<string, readonly string[]>>;
+  readonly stalled?: Readonly<Record<string, readonly string[]>>;
   readonly stopped?: Readonly<Record<string, readonly string[]>>;
   /** Logs that have used their parts of the journals, by the names of the acceptors. */
   readonly refused?: Readonly<Record<string, readonly string[]>>;
@@ -82,6 +83,7 @@ function cluster({
   cutOff = [],
   lost = {},
   lacking = {},
+  stalled = {},
   stopped = {},
   refused = {},
   full = [],
@@ -145,7 +147,7 @@ function cluster({
             speaks: true,
             lacksProposer: cutOff.includes(each.name),
             journal,
-            stalled: [],
+            stalled: stalled[each.name] ?? [],
             stores: [
               {
                 number: 2,
@@ -346,6 +348,8 @@ describe('the first line of status', () => {
       false,
       ['logs-stopped', 'unreachable l2', 'log-stopped l1'],
     ],
+    ['a log is stalled at one learner', { stalled: { l1: ['x'] } }, true, ['ok']],
+    ['a log is stalled at every learner', { stalled: { l1: ['x'], l2: ['x'] } }, false, ['logs-stopped']],
     ['a store is full', { full: ['shop'] }, false, ['stores-full']],
     ['a learner that is cut off still has an old alarm', { stale: ['l2'] }, true, ['ok']],
     ['one learner does not serve a store', { unserved: { l1: ['shop'] } }, true, ['ok']],
