@@ -1,14 +1,14 @@
 /** Writes the rows of all logs into one file. */
+import { decodeHead, HEAD_KEY } from '../../shared/kv/head.ts';
+import { KINDS } from '../../shared/replica/keys.ts';
+import { oldRevisionIn } from '../../shared/replica/upgrade/old-store.ts';
 import { bytesEqual } from '../../shared/base/batch.ts';
 import { snapshotName } from '../../shared/backup/catalog.ts';
 import { writeFile } from '../../shared/backup/file.ts';
 import type { Frame } from '../../shared/backup/file.ts';
 import type { Target } from '../../shared/backup/target.ts';
-import { readHead } from '../../shared/kv/head.ts';
-import { rowKeys } from '../../shared/kv/rows.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
-import { KINDS } from '../../shared/replica/rows.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { framesOf } from './learner.ts';
 import type { Learner } from './learner.ts';
@@ -52,10 +52,11 @@ function note(snapshot: Snapshot, log: string, { $case, value }: Frame): void {
   }
   if ($case !== 'rows') return;
   for (const row of value.rows) {
-    // It would show only in a restore.
-    if (row.value.length === 0) throw new SynodError('DATA_LOSS', `log "${log}" has a damaged row at the learner`);
     snapshot.bytes += row.key.length + row.value.length;
-    if (row.kind === KINDS.machine && isStoreLog(log) && bytesEqual(row.key, rowKeys.head))
-      snapshot.revisions.set(log, readHead({ get: () => row.value, range: () => [] }).revision);
+    if (!isStoreLog(log)) continue;
+    if (row.kind === KINDS.store && bytesEqual(row.key, HEAD_KEY))
+      snapshot.revisions.set(log, decodeHead(row.value).revision);
+    const old = row.kind === KINDS.machine ? oldRevisionIn(row) : undefined;
+    if (old !== undefined) snapshot.revisions.set(log, old);
   }
 }

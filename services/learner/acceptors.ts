@@ -21,7 +21,7 @@ export interface AcceptorsPorts {
   readonly ids: readonly number[];
   /** The position of the acceptor that is asked for values first. */
   readonly preferred: number;
-  readonly store: Replica;
+  readonly replica: Replica;
   readonly clock: Clock;
   readonly log: Log;
   /** Runs the callback once, after the messages that were passed on are handled. */
@@ -162,20 +162,20 @@ export class Acceptors {
 
   /** What a new stream to an acceptor begins with. */
   hello(acceptor: number): Omit<FollowHello, 'header' | 'learnerDisk'> {
-    const { store } = this.#ports;
+    const { replica } = this.#ports;
     const id = this.all[acceptor]?.id ?? 0;
     return {
       acceptor: id,
       values: acceptor === this.#source,
-      remembered: store.known.remembered(id),
+      remembered: replica.known.remembered(id),
       roster: this.#roster,
     };
   }
 
   /** From the second configuration on, the configuration is the roster (R5). */
   get #roster(): Disks | undefined {
-    const later = this.#ports.store.known.later();
-    return later === undefined ? this.#ports.store.known.roster() : rosterOf(later);
+    const later = this.#ports.replica.known.later();
+    return later === undefined ? this.#ports.replica.known.roster() : rosterOf(later);
   }
 
   /** Sends a message to an acceptor. False, and nothing is sent, while that acceptor is not heard. */
@@ -213,7 +213,7 @@ export class Acceptors {
       if (from.state !== 'heard' || from.start === undefined) return;
       if (frame.position > from.start.position) {
         from.start = { ...from.start, position: frame.position };
-        this.#ports.store.known.remember(from.id, from.start);
+        this.#ports.replica.known.remember(from.id, from.start);
       }
     } catch (error) {
       this.#ports.onFatal(error);
@@ -261,12 +261,12 @@ export class Acceptors {
   }
 
   #onWelcome(from: HeardAcceptor, welcome: Welcome): void {
-    const { store, log, onFatal, onUp } = this.#ports;
+    const { replica, log, onFatal, onUp } = this.#ports;
     const roster = this.#roster;
     // The acceptor checks this as well, but a hello may have left before the first roster was known here.
     if (roster !== undefined && welcome.roster !== undefined && !sameDisks(roster, welcome.roster))
       return this.#ignore(from, foreignLearner(roster, welcome.roster));
-    const before = store.known.remembered(from.id);
+    const before = replica.known.remembered(from.id);
     const kept = remember(before, welcome);
     if (!sameStart(kept, welcome)) {
       // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
@@ -279,11 +279,11 @@ export class Acceptors {
     from.reason = '';
     log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
     const first = roster === undefined ? welcome.roster : undefined;
-    if (first !== undefined) store.known.keepRoster(first);
+    if (first !== undefined) replica.known.keepRoster(first);
     if (kept !== before || first !== undefined) {
-      store.known.remember(from.id, kept);
+      replica.known.remember(from.id, kept);
       // Durable at once, not only with the next transaction: a log may be idle for long (R5).
-      store.save().catch(onFatal);
+      replica.save().catch(onFatal);
     }
     this.#chooseSource();
     onUp(from.position);

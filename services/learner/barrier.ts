@@ -7,29 +7,29 @@ import { ENDED_TIP } from '../../shared/paxos/messages.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { endedError } from '../../shared/replica/damage.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
-import type { StoppedLogs } from './stopped.ts';
+import type { FollowedLogs } from './followed-logs.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { Waiting } from './waiting.ts';
 
-export interface BarrierPorts {
-  readonly store: Replica;
-  readonly readIndex: ReadIndex;
+interface Node {
+  readonly replica: Replica;
   readonly waiting: Waiting;
-  readonly stopped: StoppedLogs;
-  readonly clock: Clock;
-  /** What a log waits for, for errors. */
-  readonly waitsFor: (log: string) => string;
-  /** Whether the log lacks values here that no other learner has. */
-  readonly isLost: (log: string) => boolean;
+  readonly followed: FollowedLogs;
+  readonly missing: { isLost(log: string): boolean };
+  whyLate(log: string): string;
 }
 
 export class Barrier {
-  readonly #ports: BarrierPorts;
+  readonly #node: Node;
+  readonly #readIndex: ReadIndex;
+  readonly #clock: Clock;
   /** How often the configuration has changed. */
   #changes = 0;
 
-  constructor(ports: BarrierPorts) {
-    this.#ports = ports;
+  constructor(node: Node, readIndex: ReadIndex, clock: Clock) {
+    this.#node = node;
+    this.#readIndex = readIndex;
+    this.#clock = clock;
   }
 
   /**
@@ -37,7 +37,7 @@ export class Barrier {
    * Rejects with UNAVAILABLE when no quorum answered in time, with NOT_FOUND for a log that was ended.
    */
   async end(log: string, timeoutMs: number): Promise<number> {
-    return endAbove(log, await this.#ports.readIndex.ask(log, beforeDeadline(timeoutMs)));
+    return endAbove(log, await this.#readIndex.ask(log, beforeDeadline(timeoutMs)));
   }
 
   /**
@@ -45,11 +45,10 @@ export class Barrier {
    * DEADLINE_EXCEEDED or FAILED_PRECONDITION (a stopped log) when the slots are not applied.
    */
   async linearizable(log: string, to: number, timeoutMs: number): Promise<number> {
-    const { readIndex, clock } = this.#ports;
-    const until = clock.now() + beforeDeadline(timeoutMs);
+    const until = this.#clock.now() + beforeDeadline(timeoutMs);
     for (;;) {
       const changes = this.#changes;
-      const end = endAbove(log, await readIndex.ask(log, Math.max(1, until - clock.now())));
+      const end = endAbove(log, await this.#readIndex.ask(log, Math.max(1, until - this.#clock.now())));
       if (changes !== this.#changes) continue;
       try {
         await this.#applied(log, Math.min(end, to), until, true);
@@ -63,28 +62,29 @@ export class Barrier {
   /** R17: a vote that chose nothing may not be inherited, and then nobody fills its slot. So reads that wait ask the new acceptors. */
   reconfigure(): void {
     this.#changes++;
-    this.#ports.waiting.endWanted();
+    this.#node.waiting.endWanted();
   }
 
   /** Resolves once all slots of the log below `next` are applied here. Rejects like `linearizable`. */
   applied(log: string, next: number, timeoutMs: number): Promise<void> {
-    const until = this.#ports.clock.now() + beforeDeadline(timeoutMs);
+    const until = this.#clock.now() + beforeDeadline(timeoutMs);
     // A client may name any `next`, so it hastens only the requests for slots that are known to exist.
     return this.#applied(log, next, until, false);
   }
 
   async #applied(log: string, next: number, until: number, isKnown: boolean): Promise<void> {
-    const { store, waiting, stopped, clock, waitsFor, isLost } = this.#ports;
-    const applied = (): number => store.progress(log)?.next ?? 0;
-    stopped.require(log, next);
-    const isApplied = applied() >= next || (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown));
+    const { replica, waiting, followed, missing } = this.#node;
+    const applied = (): number => replica.progress(log)?.next ?? 0;
+    followed.requireUnstopped(log, next);
+    const isApplied =
+      applied() >= next || (await waiting.until(log, next, Math.max(1, until - this.#clock.now()), isKnown));
     // What was learned meanwhile may have stopped the log below `next` (R11).
-    stopped.require(log, next);
+    followed.requireUnstopped(log, next);
     if (!isApplied)
       throw new SynodError(
         'DEADLINE_EXCEEDED',
-        `log "${log}" is applied here up to slot ${applied()}, and slots below ${next} are needed; the rest did not come in time: ${waitsFor(log)}. ` +
-          (isLost(log)
+        `log "${log}" is applied here up to slot ${applied()}, and slots below ${next} are needed; the rest did not come in time: ${this.#node.whyLate(log)}. ` +
+          (missing.isLost(log)
             ? 'No learner has it, so trying again does not help. Bring back a learner that had it, or see docs/run/backup.md'
             : 'Try again, or at another learner'),
       );

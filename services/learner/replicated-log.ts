@@ -4,7 +4,6 @@
  * log's session table lets it take effect once (R12).
  */
 import { Backoff } from '../../shared/base/backoff.ts';
-import { copyOf } from '../../shared/base/bytes.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import { SESSION_OVER, shortened, SynodError } from '../../shared/base/errors.ts';
 import { Fifo } from '../../shared/base/fifo.ts';
@@ -16,11 +15,18 @@ import { clientIdOf } from '../../shared/machine/client-id.ts';
 import type { Command } from '../../shared/machine/entry.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
-import type { Stopped } from '../../shared/replica/types.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
+import type { CommandResult } from '../../shared/replica/types.ts';
+import type { Applier } from './apply/applier.ts';
+import type { Barrier } from './barrier.ts';
+import type { FollowedLogs } from './followed-logs.ts';
 
 export interface ReplicatedLog {
-  /** Resolves once the command is applied at this learner. Rejects with a SynodError that says whether it may take effect (R15). */
-  execute(command: Uint8Array, deadline: Deadline): Promise<Result>;
+  /**
+   * Resolves once the command is applied at this learner. Rejects with a SynodError that says whether it may take effect (R15).
+   * `onApplied` gets the result before any later command is applied.
+   */
+  execute(command: Uint8Array, deadline: Deadline, onApplied?: (result: CommandResult) => void): Promise<Result>;
   /** Resolves once everything is applied here that was acknowledged anywhere before the call (R13). */
   barrier(timeoutMs: number): Promise<void>;
 }
@@ -35,8 +41,7 @@ export interface Deadline {
 
 export interface Result {
   readonly slot: number;
-  /** What the state machine returned. */
-  readonly result: Uint8Array;
+  readonly result: CommandResult;
 }
 
 /** Commands with consecutive sequence numbers. */
@@ -85,17 +90,11 @@ export interface Proposers {
 
 /** What is needed of the learner that applies the logs. */
 export interface Applying {
-  /** All slots below are applied. */
-  next(log: string): number;
-  stopped(log: string): Stopped | undefined;
-  isInLongCommand(log: string): boolean;
-  /** The commands of this learner bear this client id, and their votes are awaited. */
-  proposesAs(log: string, client: string): void;
-  /** Somebody waits for this chosen slot. */
-  want(log: string, slot: number): void;
-  /** Why chosen slots are not applied yet, for people. */
-  waitsFor(log: string): string;
-  barrier(log: string, timeoutMs: number): Promise<unknown>;
+  readonly replica: Pick<Replica, 'progress' | 'isInCommand'>;
+  readonly followed: Pick<FollowedLogs, 'stopOf'>;
+  readonly applier: Pick<Applier, 'post'>;
+  readonly barrier: Pick<Barrier, 'linearizable'>;
+  whyLate(log: string): string;
 }
 
 export interface ReplicatedLogPorts {
@@ -106,6 +105,8 @@ export interface ReplicatedLogPorts {
   readonly newKey: () => Uint8Array;
   readonly proposers: Proposers;
   readonly learner: Applying;
+  /** The commands of this learner bear this client id, and their votes are awaited. */
+  readonly proposesAs: (log: string, client: string) => void;
 }
 
 export class ReplicatedLogs {
@@ -119,15 +120,15 @@ export class ReplicatedLogs {
 
   of(log: string): ReplicatedLog {
     return {
-      execute: (command, deadline) => this.#execute(log, command, deadline),
+      execute: (command, deadline, onApplied) => this.#execute(log, { command, deadline, onApplied }),
       barrier: async (timeoutMs) => {
-        await this.#ports.learner.barrier(log, timeoutMs);
+        await this.#ports.learner.barrier.linearizable(log, Infinity, timeoutMs);
       },
     };
   }
 
   /** A command of any learner took effect. */
-  applied(log: string, slot: number, command: Command, result: Uint8Array): void {
+  applied(log: string, slot: number, command: Command, result: CommandResult): void {
     this.#logs.get(log)?.applied(slot, command, result);
   }
 
@@ -141,21 +142,25 @@ export class ReplicatedLogs {
     for (const log of this.#logs.values()) log.failAll(stoppingError());
   }
 
-  #execute(name: string, command: Uint8Array, deadline: Deadline): Promise<Result> {
+  #execute(name: string, order: Order): Promise<Result> {
     if (this.#isStopped) return Promise.reject(stoppingError());
     let log = this.#logs.get(name);
     if (log === undefined) this.#logs.set(name, (log = new SessionLog(name, this.#ports)));
-    return log.execute(command, deadline);
+    return log.execute(order);
   }
 }
 
 /** The window of a stream: bytes of commands that are sent and not chosen yet. */
 const WINDOW_BYTES = 2 * LIMITS.messageBytesMax;
 
-/** A command without an answer. */
-interface Pending {
+interface Order {
   readonly command: Uint8Array;
   readonly deadline: Deadline;
+  readonly onApplied: ((result: CommandResult) => void) | undefined;
+}
+
+/** A command without an answer. */
+interface Pending extends Order {
   readonly since: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: SynodError) => void;
@@ -228,29 +233,40 @@ class SessionLog {
     this.#session = this.#newSession();
   }
 
-  execute(command: Uint8Array, deadline: Deadline): Promise<Result> {
-    const stopped = this.#ports.learner.stopped(this.#log);
+  execute({ command, deadline, onApplied }: Order): Promise<Result> {
+    const stopped = this.#ports.learner.followed.stopOf(this.#log);
     if (stopped !== undefined) return Promise.reject(stoppedError(stopped));
     return new Promise((resolve, reject) => {
       const since = (this.#usedAt = this.#ports.clock.now());
       const state = 'unsent';
-      this.#queue.push({ command, deadline, since, resolve, reject, sequence: 0, state, slot: 0, isInDoubt: false });
+      this.#queue.push({
+        command,
+        deadline,
+        onApplied,
+        since,
+        resolve,
+        reject,
+        sequence: 0,
+        state,
+        slot: 0,
+        isInDoubt: false,
+      });
       this.#tickWithin(deadline.timeoutMs, since);
       this.#flushSoon();
     });
   }
 
-  applied(slot: number, { client, session, sequence }: Command, result: Uint8Array): void {
+  applied(slot: number, { client, session, sequence }: Command, result: CommandResult): void {
     if (client !== this.#session.client || session !== this.#session.number) return;
     const pending = this.#numbered.get(sequence);
     if (pending === undefined) return;
     this.#chosen(pending, slot);
     // R11: the result may come from a state that differs from that of the other learners.
-    const stopped = this.#ports.learner.stopped(this.#log);
+    const stopped = this.#ports.learner.followed.stopOf(this.#log);
     if (stopped !== undefined && stopped.slot <= slot) return this.#fail(pending, stoppedError(stopped));
+    pending.onApplied?.(result);
     this.#finish(pending);
-    // A module may reuse the memory of its result for the next command.
-    pending.resolve({ slot, result: isStoreLog(this.#log) ? result : copyOf(result) });
+    pending.resolve({ slot, result });
   }
 
   closeIfIdle(): void {
@@ -261,6 +277,11 @@ class SessionLog {
   failAll(error: SynodError): void {
     for (const pending of [...this.#numbered.values(), ...this.#queue.drain()]) this.#fail(pending, error);
     this.#close();
+  }
+
+  /** All slots below are applied here. */
+  get #applied(): number {
+    return this.#ports.learner.replica.progress(this.#log)?.next ?? 0;
   }
 
   get #isIdle(): boolean {
@@ -299,7 +320,7 @@ class SessionLog {
   #takeNew(): Pending[] {
     const session = this.#session;
     // Callers that gave up make room for new ones, so without this there would be no end to what waits in the log.
-    const isBehind = this.#givenUp > 0 && this.#ports.learner.next(this.#log) < this.#givenUp;
+    const isBehind = this.#givenUp > 0 && this.#applied < this.#givenUp;
     if (session.isOver || isBehind) return [];
     const taken: Pending[] = [];
     const lastSequence = this.#acknowledged + LIMITS.sessionWindow;
@@ -348,7 +369,7 @@ class SessionLog {
   #newSession(): Session {
     const key = this.#ports.newKey();
     const client = clientIdOf(key);
-    this.#ports.learner.proposesAs(this.#log, client);
+    this.#ports.proposesAs(this.#log, client);
     return { key, client, number: undefined, lastSequence: 0, isOver: false };
   }
 
@@ -503,7 +524,7 @@ class SessionLog {
 
   #tick(elapsedMs: number): void {
     const { clock, learner, timing } = this.#ports;
-    const stopped = learner.stopped(this.#log);
+    const stopped = learner.followed.stopOf(this.#log);
     if (stopped !== undefined) return this.failAll(stoppedError(stopped));
     this.#watchStream(elapsedMs);
     const now = clock.now();
@@ -522,7 +543,7 @@ class SessionLog {
     }
     this.#queue.drop(({ state }) => state === 'done');
     wanted = Math.max(wanted, this.#givenUp - 1);
-    if (wanted >= learner.next(this.#log)) learner.want(this.#log, wanted);
+    if (wanted >= this.#applied) learner.applier.post({ kind: 'wanted', log: this.#log, slot: wanted });
     if (this.#isIdle) return;
     // A tick looks at every command, and in an outage one of thousands runs out of time each millisecond.
     this.#tickWithin(Math.max(timing.heartbeatMs / 10, leftMs), now);
@@ -536,15 +557,15 @@ class SessionLog {
     const log = this.#log;
     if (deadline.isCancelled === true) return new SynodError('CANCELLED', 'the caller has left');
     if (state === 'chosen') {
-      if (slot < learner.next(log))
+      if (slot < this.#applied)
         return new SynodError(
           'ABORTED',
           `this learner does not know the result of a command: it copied the state of log "${log}" after it from another one. Ask for the present state`,
         );
-      if (waitedMs < timeoutMs || (waitedMs < longMs && learner.isInLongCommand(log))) return undefined;
+      if (waitedMs < timeoutMs || (waitedMs < longMs && learner.replica.isInCommand(log))) return undefined;
       return new SynodError(
         'DEADLINE_EXCEEDED',
-        `log "${log}" is applied here up to slot ${learner.next(log)}; the rest did not come in time: ${learner.waitsFor(log)}`,
+        `log "${log}" is applied here up to slot ${this.#applied}; the rest did not come in time: ${learner.whyLate(log)}`,
       );
     }
     // Early, so that the caller has time left for another learner.

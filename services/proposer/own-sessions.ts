@@ -133,7 +133,7 @@ class OwnSession {
     this.#onEnded = onEnded;
     // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
-    const entries = Batch.of([encodeEntry(sessionOpening(log, this.#client))]);
+    const entries = Batch.of([encodeEntry(sessionOpening(this.#client))]);
     ports.intake.submit({ log, entries, protocol, retry: false, timeoutMs: ports.openMs }, (answer) => {
       this.#onOpened(answer);
     });

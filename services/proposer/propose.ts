@@ -165,7 +165,7 @@ export class Propose {
     timeoutMs: number,
     protocol: 'multi' | 'fast',
   ): Promise<number> {
-    const entries = Batch.of([encodeEntry(sessionOpening(log, client))]);
+    const entries = Batch.of([encodeEntry(sessionOpening(client))]);
     // A second attempt finds the session that the first one opened, so it need not be marked as a retry.
     return this.#chosen(await this.#node.intake.ask({ log, entries, protocol, retry: false, timeoutMs, origin })).slot;
   }

@@ -1,9 +1,10 @@
 /** How far the stores got after the point that is restored: their clients may have seen those revisions. */
+import { decodeCommand } from '../kv/command.ts';
+import { revisionAfterOldCommand } from '../kv/upgrade/reached.ts';
 import { firstRevisionAfter } from '../kv/first-revision.ts';
 import { decodeEntry } from '../machine/entry.ts';
 import { isStoreLog } from '../machine/stores.ts';
 import { readChosen } from '../replica/parts.ts';
-import { Command } from '../wire/gen-store/synod/store/v1/store.ts';
 import type { Catalog } from './catalog.ts';
 import { readFile, unlessLost } from './file.ts';
 import { revisionsOf } from './route.ts';
@@ -38,12 +39,13 @@ export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): 
 function after(revision: number, bytes: Uint8Array): number {
   const entry = decodeEntry(bytes);
   if (entry.kind !== 'command') return revision;
-  return Command.decode(entry.payload).requests.reduce((known, { request }) => {
+  const command = decodeCommand(entry.payload);
+  if (command === undefined) return revisionAfterOldCommand(revision, entry.payload);
+  return command.requests.reduce((known, { request }) => {
     if (request?.$case === 'begin') return Math.max(known, Number(request.value));
-    // Only the steps that publish a state name a time.
-    if (request?.$case !== 'install' || request.value.unixMs === 0n) return known + 1;
-    const step = request.value.request?.step;
+    const step = request?.$case === 'install' ? request.value.step : undefined;
+    if (step?.$case !== 'publish' && request?.$case !== 'skipRevisions') return known + 1;
     const source = step?.$case === 'publish' ? Number(step.value.origin?.revision ?? 0n) : known;
-    return Math.max(known + 2, firstRevisionAfter(source, Number(request.value.unixMs)));
+    return Math.max(known + 2, firstRevisionAfter(source, Number(command.unixMs)));
   }, revision);
 }

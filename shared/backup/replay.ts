@@ -1,4 +1,5 @@
-/** Puts the files of a backup into a learner's store: rows as a learner takes a copy, entries through the state machines. */
+/** Puts the files of a backup into a learner's replica: rows as a learner takes a copy, entries through the state machines. */
+import { atOnce } from '../kv/steps.ts';
 import { bytesEqual } from '../base/batch.ts';
 import { SynodError } from '../base/errors.ts';
 import type { CopyIn } from '../replica/copies.ts';
@@ -51,8 +52,6 @@ export class Replay {
     const { wants = () => true, signal, onRead } = this.#options;
     let header: CatchUpHeader | undefined;
     let copy: CopyIn | undefined;
-    // The next rows are read while these are written.
-    let written: Promise<void> = Promise.resolve();
     try {
       for await (const { $case, value } of readFile(this.#catalog.target, file, this.#catalog.cluster)) {
         signal?.throwIfAborted();
@@ -61,20 +60,18 @@ export class Replay {
           if (header !== undefined) await this.#apply({ log: header.log, ...readChosen(value) }, file);
           continue;
         }
-        await written;
         if ($case === 'rows') {
           onRead?.(value.rows.reduce((sum, row) => sum + row.key.length + row.value.length, 0));
-          written = copy?.add(value.rows) ?? written;
-          written.catch(() => undefined);
+          copy?.add(value.rows);
+          await this.#saveIfMuch();
           continue;
         }
-        if (copy !== undefined && header !== undefined) await this.#finish(copy, header, file);
+        if (copy !== undefined && header !== undefined) this.#finish(copy, header, file);
         header = $case === 'header' && wants(value.log) ? value : undefined;
         copy = header === undefined ? undefined : this.#begin(header);
       }
     } finally {
-      await written.catch(() => undefined);
-      copy?.close();
+      if (copy !== undefined) this.#store.abandon(copy);
     }
   }
 
@@ -98,9 +95,9 @@ export class Replay {
     return this.#store.copyIn({ log, next: to, digest });
   }
 
-  async #finish(copy: CopyIn, { log, to, digest }: CatchUpHeader, file: string): Promise<void> {
-    await copy.finish();
-    copy.close();
+  #finish(copy: CopyIn, { log, to, digest }: CatchUpHeader, file: string): void {
+    atOnce(copy.verify());
+    this.#store.adopt(copy);
     this.#loose.delete(log);
     if (digest.length === 0) return;
     this.digests.set(log, { to, digest, file });
@@ -119,8 +116,8 @@ export class Replay {
       const expected = this.#options.expected?.get(log);
       const to = expected !== undefined && expected.to > next ? Math.min(expected.to, end) : end;
       for (const _pause of store.apply({ log, first: next, ballot, batch: batch.slice(next - first, to - first) }))
-        if (store.unsavedBytes >= UNSAVED_BYTES) await store.save();
-      if (store.unsavedBytes >= UNSAVED_BYTES) await store.save();
+        await this.#saveIfMuch();
+      await this.#saveIfMuch();
       next = this.#nextOf(log);
       if (next < to) throw new SynodError('DATA_LOSS', `${file} cannot be replayed: ${this.#whyStopped(log)}`);
       this.compare(log);
@@ -131,13 +128,17 @@ export class Replay {
   compare(log: string): void {
     const expected = this.#options.expected?.get(log);
     if (expected?.to !== this.#nextOf(log)) return;
-    if (!bytesEqual(this.#store.digestAt(log, expected.to) ?? new Uint8Array(0), expected.digest))
+    if (!bytesEqual(this.#store.endDigest(log) ?? new Uint8Array(0), expected.digest))
       throw new SynodError(
         'DATA_LOSS',
         `the entries of log "${log}" below slot ${expected.to} do not lead to the digest that it has in ${expected.file}`,
       );
     this.#options.expected?.delete(log);
     this.compared++;
+  }
+
+  async #saveIfMuch(): Promise<void> {
+    if (this.#store.unsavedBytes >= UNSAVED_BYTES) await this.#store.save();
   }
 
   #nextOf(log: string): number {

@@ -3,15 +3,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SynodError, messageOf } from '../base/errors.ts';
-import { readHead } from '../kv/head.ts';
-import { withStores } from '../kv/log.ts';
-import { storeUpTo } from '../kv/machine.ts';
 import { MACHINES, machinesByLog } from '../machine/machines.ts';
 import type { StateMachine } from '../machine/state-machine.ts';
 import { fillAndClose } from '../replica/lmdb/fill.ts';
 import { openReplica } from '../replica/lmdb/open.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { StoreIdentity } from '../replica/types.ts';
+import type { ReplicaIdentity } from '../replica/types.ts';
 import { isoTime } from './catalog.ts';
 import type { Catalog, Segment } from './catalog.ts';
 import { isLost } from './file.ts';
@@ -35,7 +32,7 @@ export interface Rebuild extends Work, Pick<ReplayOptions, 'wants' | 'expected'>
   /** This store stops at this revision, and all other logs at the end of the segment that has it. */
   readonly upTo?: { readonly log: string; readonly revision: number } | undefined;
   /** Default: a scratch folder, which is removed again. */
-  readonly into?: { readonly folder: string; readonly identity: StoreIdentity };
+  readonly into?: { readonly folder: string; readonly identity: ReplicaIdentity };
 }
 
 export interface Rebuilt {
@@ -45,7 +42,7 @@ export interface Rebuilt {
   readonly replay: Replay;
 }
 
-const SCRATCH_IDENTITY: StoreIdentity = { cluster: 'scratch', learner: '1', disk: '0'.repeat(32) };
+const SCRATCH_IDENTITY: ReplicaIdentity = { cluster: 'scratch', learner: '1', disk: '0'.repeat(32) };
 
 /** Lends the result to `use`. Rejects with DATA_LOSS or NOT_FOUND for a file, and with OUT_OF_RANGE for a revision. */
 export async function rebuild<T>(
@@ -54,12 +51,9 @@ export async function rebuild<T>(
   use: (rebuilt: Rebuilt) => Promise<T> | T,
 ): Promise<T> {
   const { upTo, machines = MACHINES } = how;
-  const usual = withStores(machinesByLog(machines));
-  const stopping = upTo && storeUpTo(upTo.revision);
-  const machineOf = (log: string): StateMachine | undefined => (log === upTo?.log ? stopping : usual(log));
   const { folder, identity } = how.into ?? { folder: await scratchIn(how.scratch), identity: SCRATCH_IDENTITY };
   try {
-    const opened = await openReplica({ folder, identity, machineOf });
+    const opened = await openReplica({ folder, identity, machineOf: machinesByLog(machines), upTo });
     return await fillAndClose(opened, async (store) => use(await fill(catalog, store, how)));
   } finally {
     if (how.into === undefined) await rm(folder, { recursive: true, force: true });
@@ -78,7 +72,7 @@ async function fill(catalog: Catalog, store: Replica, how: Rebuild): Promise<Reb
   const { base, segments } = route;
   const all = segments.reduce((sum, { bytes }) => sum + bytes, base.bytes);
   let read = 0;
-  const revision = (): number => (upTo === undefined ? 0 : store.view(upTo.log, readHead).revision);
+  const revision = (): number => (upTo === undefined ? 0 : store.storeRevision(upTo.log));
   const isReached = (): boolean => upTo !== undefined && revision() >= upTo.revision;
   const replay = new Replay(catalog, store, {
     ...how,

@@ -1,17 +1,14 @@
 /** One store as it was at a point of a backup. */
-import { compareBytes } from '../base/batch.ts';
+import { ALL_KEYS, keyToText } from '../kv/bounds.ts';
+import { keyValueOf } from '../kv/key-values.ts';
+import { Reader } from '../kv/reader.ts';
+import { snapshotParts } from '../kv/snapshot-parts.ts';
 import { SynodError } from '../base/errors.ts';
-import { liveRows } from '../kv/banks.ts';
-import { readHead } from '../kv/head.ts';
 import { storeLog } from '../kv/log.ts';
-import { deadlines } from '../kv/renewals.ts';
-import { SNAPSHOT_START, SnapshotReader } from '../kv/snapshot.ts';
+import { SnapshotReader } from '../kv/snapshot.ts';
 import type { Recorded } from '../kv/snapshot.ts';
-import { beginning, partOf } from '../kv/snapshot-parts.ts';
-import { atOnce } from '../kv/steps.ts';
 import { decodeJson, encodeJson } from '../machine/json.ts';
 import { STORES_LOG } from '../machine/machines.ts';
-import type { ReadableRows } from '../machine/state-machine.ts';
 import { DEFAULT_STORE } from '../machine/stores.ts';
 import type { StoreEntry, StoresList } from '../machine/stores.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -91,32 +88,22 @@ export async function logOfStore(catalog: Catalog, question: StoreQuestion): Pro
   });
 }
 
-export function storeIn(store: Replica, log: string): Omit<StoreAt, 'time'> {
-  const head = store.view(log, readHead);
-  const view = <T>(read: (rows: ReadableRows) => T): T => store.view(log, (all) => read(liveRows(all)));
-  function* keyRecords(reader: SnapshotReader, first: Uint8Array): Generator<Recorded, void> {
-    for (let next: Uint8Array | undefined = first; next !== undefined;) {
-      const from: Uint8Array = next;
-      const part = view((rows) => atOnce(partOf(rows, head, from, head.revision)));
-      yield* reader.read(part.records);
-      next = part.next;
-    }
-  }
+export function storeIn(replica: Replica, log: string): Omit<StoreAt, 'time'> {
+  const store = replica.openStore(log);
   return {
-    revision: head.revision,
+    revision: store.head.revision,
     *records() {
       const reader = new SnapshotReader();
-      const time = { now: head.clock, deadlines: (rows: ReadableRows) => deadlines(rows, {}) };
-      yield* reader.read(view((rows) => atOnce(beginning(rows, head, time, true))));
-      yield* keyRecords(reader, NOTHING);
+      for (const part of snapshotParts(store, { now: store.head.clock, withHashes: true }))
+        if (part !== undefined) yield* reader.read(part);
     },
     *keys(from = NOTHING, below) {
-      const reader = new SnapshotReader();
-      for (const _none of reader.read(SNAPSHOT_START));
-      for (const record of keyRecords(reader, from)) {
-        if (record.$case !== 'key' || (below !== undefined && compareBytes(record.value.key, below) >= 0)) return;
-        yield record.value;
-      }
+      const reader = Reader.at(store);
+      for (const page of reader.pages({
+        from: keyToText(from),
+        below: below === undefined ? ALL_KEYS.below : keyToText(below),
+      }))
+        for (const { state } of page) yield keyValueOf(reader.eventOf(state));
     },
   };
 }

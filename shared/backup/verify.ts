@@ -2,7 +2,6 @@
  * Restores every snapshot of a backup into a scratch folder, and replays the segments up to the next one. The rows of
  * each log must have the digest that the learner named, and the entries must lead to that of the next snapshot.
  */
-import { readHead } from '../kv/head.ts';
 import { isStoreLog } from '../machine/stores.ts';
 import type { Base, Catalog, Segment } from './catalog.ts';
 import { isLost, readIndex } from './file.ts';
@@ -47,7 +46,7 @@ export async function verify(catalog: Catalog, work: Work & Pick<Rebuild, 'wants
         expected = new Map([...replay.digests].filter(([, { file }]) => file === base.name));
         for (const segment of route.segments) replayed.add(segment);
         const logs = [...store.names()];
-        const revisions = logs.filter(isStoreLog).map((log) => [log, store.view(log, readHead).revision] as const);
+        const revisions = logs.filter(isStoreLog).map((log) => [log, store.storeRevision(log)] as const);
         sound.unshift({
           base,
           to: point,

@@ -5,7 +5,7 @@ import { SynodError } from './errors.ts';
  * Values of consecutive slots, one value per slot, in slot order.
  *
  * The bytes are an encoded `synod.v1.Values` message (`repeated bytes value = 1`), kept in one buffer from the leader's stream to the
- * acceptor's journal and the learner's store: a batch is framed once and then copied as it is. Only the framing is read here; the
+ * acceptor's journal and the learner's replica: a batch is framed once and then copied as it is. Only the framing is read here; the
  * contents of a value belong to the state machine.
  */
 export class Batch {

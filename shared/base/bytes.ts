@@ -106,9 +106,9 @@ export function numberAt(bytes: Uint8Array, at: number): number {
 }
 
 /** FNV-1a, as a signed number of 32 bits. Checksums on disk begin with it, so it must not change. */
-export function fnv1a(bytes: Uint8Array): number {
+export function fnv1a(bytes: Uint8Array, from = 0, end = bytes.length): number {
   let hash = 0x811c9dc5 | 0;
-  for (let at = 0, end = bytes.length; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
+  for (let at = from; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
   return hash;
 }
 

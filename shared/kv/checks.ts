@@ -3,7 +3,7 @@ import { textOfBytes } from '../base/bytes.ts';
 import { RangeRequest_SortOrder as Order, RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
-import { boundsOf } from './reading.ts';
+import { boundsOf } from './bounds.ts';
 
 /** Clients can send any number. */
 const ORDERS: ReadonlySet<unknown> = new Set(Object.values(Order));

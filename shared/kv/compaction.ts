@@ -1,97 +1,77 @@
 /**
- * A compaction takes effect for readers at once. What it made superfluous goes later, a few events at a time, by
- * commands of the log: so the rows are the same at all learners after every command, and writes never wait for long.
+ * A compaction takes effect for readers at once. Sweeps then remove what it has made superfluous, a few events at a time. They are
+ * part of commands, so all learners have the same rows after every slot, and writes never wait for long.
  */
-import type { WritableRows } from '../machine/state-machine.ts';
-import type { Head } from './head.ts';
+import { keyToText } from './bounds.ts';
 import { Refusal } from './errors.ts';
-import { marksOf } from './marks.ts';
-import { eventAt, newestOf } from './reading.ts';
-import { KIND, placeIn, readEvent, rowKeys } from './rows.ts';
-import type { Event, Mark, Place } from './rows.ts';
+import { isBefore } from './events.ts';
+import type { Event, Place } from './events.ts';
+import type { Generation } from './generation.ts';
+import type { Head } from './head.ts';
+import { COMMON, END_OF_ROWS, rowKey } from './rows.ts';
+import type { StoreState } from './state.ts';
 
-/** Values that one sweep reads, and values that it removes. Part of what the command means: never change it. */
-const BYTES_MAX = 4 * 1024 * 1024;
+/** One sweep reads about this many bytes at most. The number is part of what a command means, and must not change. */
+const SWEPT_BYTES_MAX = 4 * 1024 * 1024;
 
 export function compact(head: Head, revision: bigint): void {
   if (revision <= head.compacted) throw new Refusal('mvcc: required revision has been compacted');
   if (revision > head.revision) throw new Refusal('mvcc: required revision is a future revision');
-  // Its DELETEs were kept, also by a sweep that has not ended yet.
+  // Sweeps have kept the deletions at the revision of the last compaction, so the next one must look at that revision again.
   if (head.sweepAt.revision === head.compacted) head.sweepAt = { revision: head.compacted, sub: 0 };
   head.compacted = Number(revision);
 }
 
 /** Whether nothing is left for a sweep to do. */
-export function isSwept({ compacted, swept, hasLeftovers, marks }: Head): boolean {
-  return swept === compacted && !hasLeftovers && marks.length === 0;
+export function isSwept({ compacted, swept, hasLeftovers }: Head): boolean {
+  return swept === compacted && !hasLeftovers;
 }
 
-/**
- * Looks at up to `count` events up to the compaction, and removes what each of them replaced. A DELETE goes too, except
- * one at the very revision of the compaction: who watches from there must still see it. All marks must be settled.
- */
-export function sweep(rows: WritableRows, head: Head, count: number): void {
-  if (head.swept === head.compacted) return;
-  if (head.markedAt > 0 && !sweepMarks(rows, head, count)) return;
-  const { compacted } = head;
-  const events: Event[] = [];
-  let bytes = 0;
+export function sweep(store: StoreState, count: number): void {
+  if (store.head.swept !== store.head.compacted) sweepHistory(store, count);
+  if (store.head.hasLeftovers) sweepLeftovers(store, count);
+}
+
+/** Looks at up to `count` events that the compaction has passed. */
+function sweepHistory({ head, live }: StoreState, count: number): void {
   let next: Place | undefined;
-  for (const { key, value } of rows.range(rowKeys.event(head.sweepAt), rowKeys.all(KIND.event)[1])) {
-    const place = placeIn(key);
-    if (place.revision > compacted) break;
-    if (events.length === count || bytes >= BYTES_MAX) {
-      next = place;
+  let [seen, bytes] = [0, 0];
+  for (const event of live.events.between(head.sweepAt, { revision: head.compacted + 1, sub: 0 })) {
+    if (seen++ === count || bytes >= SWEPT_BYTES_MAX) {
+      next = { revision: event.revision, sub: event.sub };
       break;
     }
-    events.push(readEvent(value));
-    bytes += value.length;
+    bytes += event.key.length + event.size + sweepBehind(live, event, head.compacted);
   }
-  let removed = 0;
-  for (const event of events) {
-    const { revision, sub, before } = event;
-    // Small events may have replaced large ones.
-    if (removed >= BYTES_MAX) {
-      next = { revision, sub };
-      break;
+  if (next === undefined) head.swept = head.compacted;
+  head.sweepAt = next ?? { revision: Math.max(0, head.compacted), sub: 0 };
+}
+
+/** Removes the event that this one has replaced, and returns its size. A deletion also removes itself, and its key from the index. */
+function sweepBehind({ events, index }: Generation, event: Event, compacted: number): number {
+  const replaced = events.find(event.before);
+  if (replaced !== undefined) events.remove(replaced, replaced.key.length + replaced.size);
+  // A watch may begin at the very revision of the compaction, and must still see its deletions.
+  if (event.version === 0 && event.revision < compacted) {
+    events.remove(event, event.key.length);
+    const key = keyToText(event.key);
+    if (!isBefore(event, index.get(key) ?? event)) index.delete(key);
+  }
+  return replaced?.size ?? 0;
+}
+
+/** Removes up to `count` rows of the generations that are neither live nor staged. */
+function sweepLeftovers({ head, rows, live, staged }: StoreState, count: number): void {
+  const leftovers: [Uint8Array, Uint8Array][] = [
+    [rowKey(COMMON + 1, 0), rowKey(live.number, 0)],
+    [rowKey(live.number + 1, 0), staged === undefined ? END_OF_ROWS : rowKey(staged.number, 0)],
+  ];
+  let [seen, bytes] = [0, 0];
+  for (const [from, below] of leftovers)
+    for (const { key, value } of rows.range(from, below)) {
+      if (seen++ === count || bytes >= SWEPT_BYTES_MAX) return;
+      rows.delete(key);
+      bytes += value.length;
     }
-    const replaced = eventAt(rows, before);
-    removed += replaced?.value.length ?? 0;
-    remove(rows, head, replaced);
-    if (event.version > 0 || event.revision === compacted) continue;
-    remove(rows, head, event);
-    const newest = newestOf(rows, head, event.key);
-    if (newest === undefined || !isSame(newest, event)) continue;
-    if (newest.isApart === true) rows.delete(rowKeys.deleted(event.key));
-    else for (const kind of ['key', 'gone'] as const) rows.delete(rowKeys[kind](event.key));
-  }
-  if (next === undefined) head.swept = compacted;
-  // The next compaction looks at this revision again, for its DELETEs.
-  head.sweepAt = next ?? { revision: Math.max(0, compacted), sub: 0 };
-}
-
-/**
- * Marks go before their events, so one that is there can be read whole. Returns whether none is left before the
- * compaction.
- */
-function sweepMarks(rows: WritableRows, { compacted }: Head, count: number): boolean {
-  const marks: Mark[] = [];
-  let bytes = 0;
-  for (const mark of marksOf(rows, 0, compacted - 1)) {
-    marks.push(mark);
-    bytes += mark.from.length + mark.below.length;
-    if (marks.length === count || bytes >= BYTES_MAX) break;
-  }
-  for (const mark of marks) rows.delete(rowKeys.mark(mark));
-  return marks.length < count && bytes < BYTES_MAX;
-}
-
-function remove(rows: WritableRows, head: Head, event: Event | undefined): void {
-  if (event === undefined) return;
-  rows.delete(rowKeys.event(event));
-  head.bytes -= event.key.length + event.value.length;
-}
-
-function isSame(a: Place, b: Place): boolean {
-  return a.revision === b.revision && a.sub === b.sub;
+  head.hasLeftovers = false;
 }

@@ -1,32 +1,27 @@
 /**
- * Each page of a list says how many keys are left, and to count them anew each time would make a list cost the square
- * of its length. The keys of a range at a revision never change, so each page leaves the number for the next one.
+ * Each page of a paginated list says how many keys are left. Counting them anew for every page would make a list cost the square of
+ * its length, so each page leaves the number for the next one. The keys of a range at a revision never change.
  */
-import { textOfKey } from '../base/key-text.ts';
+import type { KeyRange } from './bounds.ts';
+import type { Place } from './events.ts';
 
-/** So many lists can be under way at a time. */
-const KEPT_MAX = 64;
+const CACHED_COUNTS_MAX = 64;
+const CACHED_KEY_BYTES_MAX = 4_096;
 
-export class Counts {
-  /** The oldest first. */
-  readonly #kept = new Map<string, number>();
+export class RemainingCounts {
+  readonly #counts = new Map<string, number>();
 
-  /** The number of keys at a revision from `first`, which is one of them, up to `below`. */
-  of(revision: number, first: Uint8Array, below: Uint8Array | undefined): number | undefined {
-    return this.#kept.get(nameOf(revision, first, below));
+  get(place: Place, range: KeyRange): number | undefined {
+    return this.#counts.get(nameOf(place, range));
   }
 
-  keep(revision: number, first: Uint8Array, below: Uint8Array | undefined, count: number): void {
-    this.#kept.set(nameOf(revision, first, below), count);
-    if (this.#kept.size > KEPT_MAX) this.#kept.delete(this.#kept.keys().next().value ?? '');
-  }
-
-  /** The rows that were counted may have been wrong. */
-  clear(): void {
-    this.#kept.clear();
+  set(place: Place, range: KeyRange, count: number): void {
+    if (range.from.length + range.below.length > CACHED_KEY_BYTES_MAX) return;
+    this.#counts.set(nameOf(place, range), count);
+    if (this.#counts.size > CACHED_COUNTS_MAX) this.#counts.delete(this.#counts.keys().next().value ?? '');
   }
 }
 
-function nameOf(revision: number, first: Uint8Array, below: Uint8Array | undefined): string {
-  return `${revision} ${first.length} ${textOfKey(first)}${below === undefined ? '' : textOfKey(below)}`;
+function nameOf({ revision, sub }: Place, { from, below }: KeyRange): string {
+  return `${revision} ${sub} ${from.length} ${from}${below}`;
 }

@@ -57,7 +57,7 @@ export const REFUSALS = {
   'only root or an operator may install a state': 'PERMISSION_DENIED',
   'the store has keys': 'FAILED_PRECONDITION',
   'this install has ended, or another one has taken its place': 'FAILED_PRECONDITION',
-  'the install exceeds the quota of the store, or the disk of a learner': 'RESOURCE_EXHAUSTED',
+  'the install exceeds the quota of the store, or the disk or memory of a learner': 'RESOURCE_EXHAUSTED',
   'the install names no step': 'INVALID_ARGUMENT',
   'a part of the install is missing': 'INVALID_ARGUMENT',
   'the install has a key twice': 'INVALID_ARGUMENT',
@@ -76,9 +76,4 @@ export class Refusal extends SynodError {
     super(REFUSALS[reason], `etcdserver: ${reason}`);
     this.text = reason;
   }
-}
-
-/** A refusal by its name, as an `Outcome` has it. */
-export function refusalOf(name: string): Refusal {
-  return new Refusal(name as Reason);
 }

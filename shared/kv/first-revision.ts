@@ -2,7 +2,33 @@
  * Where a store goes on with a state that was installed or restored: above every revision that anybody may have seen.
  */
 import { LIMITS } from '../base/limits.ts';
-import { revisionOfTime } from './head.ts';
+import { compact } from './compaction.ts';
+import type { Head } from './head.ts';
+
+/** The start of 2026, in milliseconds since 1970. */
+const REVISIONS_SINCE = 1_767_225_600_000;
+
+/** One revision for each microsecond, which is faster than any store is written. */
+export function revisionOfTime(unixMs: number): number {
+  return (unixMs - REVISIONS_SINCE) * 1_000;
+}
+
+/** A store that follows a deleted one begins above it. Earlier revisions count as compacted, so clients of the old store list again. */
+export function beginAt(head: Head, revision: number): void {
+  if (head.revision >= Math.min(revision, LIMITS.firstRevisionMax)) return;
+  head.revision = Math.min(revision, LIMITS.firstRevisionMax);
+  compact(head, BigInt(head.revision));
+}
+
+/**
+ * The last step of every install and restore. Only the revision of the source gets a margin: nobody has seen more of this store than
+ * its head, and margins that added up would put it above what a later install of the same state reaches elsewhere.
+ */
+export function skipRevisions(head: Head, source: number, unixMs: number): void {
+  // A watch that is up to date waits for the next revision, which must be among the compacted ones.
+  head.revision = Math.max(head.revision + 2, firstRevisionAfter(source, unixMs));
+  compact(head, BigInt(head.revision));
+}
 
 /** More than a day of 10,000 writes a second. */
 export const SKIPPED_REVISIONS = 1_000_000_000;

@@ -1,40 +1,30 @@
-/** One number for all keys and values of a revision: equal at all learners, whatever is compacted or swept. */
+/** etcd's `HashKV`: one number for all keys and values of a revision. It is equal at all learners, whatever is compacted or swept. */
+import { ByteWriter } from '../machine/bytes.ts';
 import { RowSum } from '../machine/row-sum.ts';
-import type { ReadableRows } from '../machine/state-machine.ts';
-import { Refusal } from './errors.ts';
-import { boundsOf, eachKey, PAUSE_BYTES, withValue } from './reading.ts';
-import type { Found, Readable } from './reading.ts';
-import { writeKey } from './rows.ts';
+import { ALL_KEYS } from './bounds.ts';
+import type { KeyState } from './events.ts';
+import { packIds } from './leases.ts';
+import type { Reader } from './reader.ts';
+import { Pace } from './steps.ts';
 import type { Steps } from './steps.ts';
 
-const ZERO = Uint8Array.of(0);
-
-/** `wanted`: 0 for the present revision. Throws a Refusal for one that cannot be read. */
-export function* hashAt(
-  rows: ReadableRows,
-  now: Readable,
-  wanted: bigint,
-): Steps<{ readonly hash: number; readonly revision: number }> {
-  if (wanted > now.revision) throw new Refusal('mvcc: required revision is a future revision');
-  const revision = wanted <= 0n ? now.revision : Number(wanted);
-  if (revision < now.compacted) throw new Refusal('mvcc: required revision has been compacted');
-  // People compare what this answers with what it answered before an upgrade.
+/** Operators compare the hash with the one from before an upgrade, so neither the sum nor the encoding of a state may change. */
+export function* hashKeys(reader: Reader): Steps<number> {
   const sum = new RowSum(1);
-  const found: Found[] = [];
-  const keys = eachKey(rows, now, boundsOf(ZERO, ZERO), revision, (each) => found.push(each));
-  // A page of them at a time: a store may have more than fit into memory.
-  for (let isLast = false; !isLast;) {
-    isLast = keys.next().done === true;
-    let bytes = 0;
-    for (const each of found.splice(0)) {
-      sum.add({ key: each.key, value: writeKey(each.state) });
-      sum.add({ key: each.key, value: withValue(rows, each).value });
-      bytes += each.state.size;
-      if (bytes < PAUSE_BYTES) continue;
-      bytes = 0;
-      yield;
+  const pace = new Pace();
+  for (const page of reader.pages(ALL_KEYS)) {
+    for (const { state } of page) {
+      const { key, value } = reader.eventOf(state);
+      sum.add({ key, value: encodeState(state) });
+      sum.add({ key, value });
+      if (pace.isPauseAfter(state.size)) yield;
     }
     yield;
   }
-  return { hash: (sum.high ^ sum.low) >>> 0, revision };
+  return (sum.high ^ sum.low) >>> 0;
+}
+
+function encodeState({ revision, sub, create, version, lease, size }: KeyState): Uint8Array {
+  const to = new ByteWriter(32).varint(revision).varint(sub).varint(create).varint(version).varint(size);
+  return (lease === 0n ? to.varint(0) : to.varint(1).raw(packIds([lease]))).done();
 }

@@ -1,353 +1,244 @@
 /**
- * Leases run on a clock in the log. A learner measures how long ago it learned what the clock shows, and proposes to
- * advance it by that. The advance counts only if the clock still shows the same, so that no two learners count the same
- * time, and up to `stepMax` at most, so that an outage costs a lease no more than that.
+ * The leases of a store, with their deadlines on the store's clock (`lease-clock.ts`) and the keys that are attached to them.
  *
- * A lease never ends before its time. Whoever grants or renews one names an advance, too. If that counted, all earlier
- * time is behind the clock. If another one came before it, the next advance may still count some time from before the
- * lease, so the lease gets that much more. Later ones count no more of that time than the lease still allows for
- * (`Timekeeper`).
+ * Renewals come by the thousand, and a row for each lease would cost more than all else that a renewal needs. So leases have slots in
+ * pages, and a command saves each page that it has changed as one row. A new lease takes the lowest free slot, which is the same at
+ * all learners. Which keys belong to a lease follows from the events, and is not saved.
  */
-import { after, putNumber } from '../base/bytes.ts';
-import { idKey } from '../base/id-key.ts';
-import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
-import type { PutRequest } from '../wire/gen-store/etcd/rpc.ts';
-import type { Answers } from './answers.ts';
-import { STEP_MS } from './head.ts';
-import type { Head } from './head.ts';
+import { BTree } from '../base/btree.ts';
+import { copyOf, putUint32, uint32At } from '../base/bytes.ts';
+import { compareKeys } from './bounds.ts';
 import { Refusal } from './errors.ts';
-import { placesOf, weightOf } from './long-keys.ts';
-import { ATOMIC_VERSION, Extent, KEYS_MAX, UNSETTLED_MAX } from './marks.ts';
-import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from './rows.ts';
-import type { Lease } from './rows.ts';
-import { eachRow, isMarked, stateOf } from './reading.ts';
-import type { AnswerRows, Page, Readable } from './reading.ts';
-import { ID_BYTES, keyAt, keyOf, RENEWALS_VERSION, viewOf } from './renewals.ts';
-import type { DeadlineOf, Renewals } from './renewals.ts';
-import { PAGE } from './steps.ts';
-import type { Steps } from './steps.ts';
-import { count, usageOf } from './usage.ts';
-import { Writing } from './writing.ts';
+import { KIND, REST_AT, rowKey } from './rows.ts';
+import type { StoreRows } from './rows.ts';
 
-/** Seconds. Longer ones are refused, as in etcd. */
-export const TTL_MAX = 9_000_000_000n;
-/** After so many leases, or keys with them, a command ends no further one; the next command goes on. */
-const ENDED_MAX = 1_000;
-const ENDED_KEYS_MAX = 20_000;
-/** An advance may count this part of what the next lease has left, if that is more than `STEP_MS`. */
-const STEP_PART = 4;
-const NOTHING = new Uint8Array(0);
-/**
- * Seconds. A lease that is renewed or revoked leaves its `due` row where it is, which saves writes. Those of longer
- * leases would pile up, so they move and go with the lease.
- */
-const SHORT_TTL_MAX = 600;
-
-export interface Advance {
-  /** What the clock showed. */
-  readonly clock: number;
-  /** Milliseconds since then; 0 for no advance. */
-  readonly elapsedMs: number;
+export interface Lease {
+  readonly id: bigint;
+  /** The seconds for which it was granted. */
+  readonly ttl: number;
+  /** Milliseconds on the clock of the store. */
+  readonly deadline: number;
 }
 
-/** The clock of one command. */
-export class Clock {
-  readonly #head: Head;
-  /** Whether the command moved the clock. */
-  readonly isMoved: boolean;
+/** An id as the key of a `Map`. V8 hashes strings with a random seed, so clients cannot choose ids that collide, as with a BigInt. */
+type LeaseKey = string;
 
-  constructor(head: Head, { clock, elapsedMs }: Advance) {
-    this.#head = head;
-    this.isMoved = elapsedMs > 0 && clock === head.clock;
-    if (this.isMoved) head.clock += Math.min(elapsedMs, head.stepMax);
+/** Seconds. Longer leases are refused, as in etcd. */
+export const TTL_MAX = 9_000_000_000n;
+export const LEASES_MAX = 1_000_000;
+export const ID_BYTES = 8;
+
+/** A slot holds the id, then the TTL and the deadline as floats. A free slot has the TTL 0. */
+const [TTL_AT, DEADLINE_AT, SLOT_BYTES] = [ID_BYTES, ID_BYTES + 8, ID_BYTES + 16];
+const PAGE_SLOTS = 64;
+/** Estimates of the memory for a lease, for the tree of its keys, and for each key in that tree. */
+export const LEASE_MEMORY = { lease: 110, tree: 350, key: 20 };
+
+const oneId = new DataView(new ArrayBuffer(ID_BYTES));
+
+export class Leases {
+  readonly #rows: StoreRows;
+  readonly #generation: number;
+  readonly #slots = new Map<LeaseKey, number>();
+  readonly #pages: DataView[] = [];
+  /** The earliest deadline in each page; Infinity for an empty page. It is out of date for the pages in `#changed`. */
+  readonly #earliest: number[] = [];
+  readonly #changed = new Set<number>();
+  /** No slot below this one is free. */
+  #firstFree = 0;
+  #nextDeadline = Infinity;
+  readonly #keys = new Map<LeaseKey, BTree<string, undefined>>();
+  #attached = 0;
+
+  constructor(rows: StoreRows, generation: number) {
+    this.#rows = rows;
+    this.#generation = generation;
   }
 
-  /** When a lease is over that lives so many seconds from now on. */
-  deadlineIn(ttl: number): number {
-    const head = this.#head;
-    const ms = ttl * 1_000;
-    head.stepMax = Math.min(head.stepMax, stepFor(ms));
-    if (this.isMoved) return head.clock + ms;
-    head.unmoved++;
-    return head.clock + head.stepMax + ms;
+  get memoryBytes(): number {
+    const { lease, tree, key } = LEASE_MEMORY;
+    return this.#slots.size * lease + this.#keys.size * tree + this.#attached * key;
   }
 
-  /** Call it when a `due` row has come or gone. */
-  forgetDue(): void {
-    this.#head.due = undefined;
+  /** The earliest deadline as of the last `save`; Infinity without leases. */
+  get nextDeadline(): number {
+    return this.#nextDeadline;
   }
 
-  /** Whether `end` has anything to do. */
-  get mayEnd(): boolean {
-    return (this.#head.due ?? 0) <= this.#head.clock;
+  get(id: bigint): Lease | undefined {
+    const slot = this.#slots.get(keyOf(id));
+    return slot === undefined ? undefined : leaseIn(this.#pageOf(slot), offsetOf(slot));
   }
 
-  /**
-   * Ends the leases whose time is over, the oldest first. To be called after all requests, so that a renewal in the same
-   * command comes first. None ends once the store has reached the revision `last`.
-   */
-  *end(rows: WritableRows, answers: Answers, renewals: Renewals, last = Infinity): Steps<void> {
-    const head = this.#head;
-    let left = ENDED_KEYS_MAX;
-    for (const { key, id } of dueUpTo(rows, head.clock)) {
-      if (left <= 0 || head.marks.length >= UNSETTLED_MAX || head.revision >= last) break;
-      rows.delete(key);
-      const lease = storedLease(rows, id);
-      if (lease === undefined) continue;
-      yield* renewals.open();
-      const deadline = Math.max(lease.deadline, renewals.lastOf(keyOf(id))?.deadline ?? 0);
-      if (deadline > head.clock) {
-        rows.set(rowKeys.due(deadline, id), PRESENT);
-        if (deadline > lease.deadline && isDueExact(rows, lease))
-          rows.set(rowKeys.lease(id), writeLease({ ...lease, deadline }));
+  has(id: bigint): boolean {
+    return this.#slots.has(keyOf(id));
+  }
+
+  /** All leases as they are now. The caller may yield while it goes through them. */
+  all(): Iterable<Lease> {
+    return leasesIn(this.#pages.map(({ buffer }) => new DataView(buffer.slice(0))));
+  }
+
+  /** The leases whose deadline is not after this time, the earliest first. Call `save` first. */
+  endedBy(clock: number): bigint[] {
+    const pages = this.#pages.filter((_, page) => (this.#earliest[page] as number) <= clock);
+    const ended = [...leasesIn(pages)].filter(({ deadline }) => deadline <= clock);
+    return ended.sort((a, b) => a.deadline - b.deadline).map(({ id }) => id);
+  }
+
+  /** Throws the Refusal for a lease that cannot be granted. */
+  requireGrantable(id: bigint, ttl: bigint): void {
+    if (ttl > TTL_MAX) throw new Refusal('too large lease TTL');
+    if (this.has(id)) throw new Refusal('lease already exists');
+    if (this.#slots.size >= LEASES_MAX) throw new Refusal('too many leases');
+  }
+
+  add({ id, ttl, deadline }: Lease): void {
+    while (this.#pageOf(this.#firstFree).getFloat64(offsetOf(this.#firstFree) + TTL_AT) > 0) this.#firstFree++;
+    const slot = this.#firstFree;
+    const [page, at] = [this.#change(slot), offsetOf(slot)];
+    page.setBigInt64(at, id);
+    page.setFloat64(at + TTL_AT, ttl);
+    page.setFloat64(at + DEADLINE_AT, deadline);
+    this.#slots.set(keyOf(id), slot);
+  }
+
+  /** Renews the leases with these packed ids. Returns the TTL of each, or 0 if it does not exist. */
+  renew(packedIds: Uint8Array, deadlineIn: (ttl: number) => number): number[] {
+    const ids = new DataView(packedIds.buffer, packedIds.byteOffset, packedIds.length);
+    const ttls: number[] = [];
+    for (let idAt = 0; idAt + ID_BYTES <= packedIds.length; idAt += ID_BYTES) {
+      const slot = this.#slots.get(keyAt(ids, idAt));
+      if (slot === undefined) {
+        ttls.push(0);
         continue;
       }
-      renewals.remove(keyOf(id));
-      if (answers.version < ATOMIC_VERSION)
-        left -= yield* removeSome(new Writing(rows, head, answers.version), id, left);
-      else left -= yield* remove(rows, head, id, yield* extentOf(rows, head, id), answers);
-      if (rows.isTimeToPause?.() === true) yield;
+      const [page, at] = [this.#change(slot), offsetOf(slot)];
+      const ttl = page.getFloat64(at + TTL_AT);
+      page.setFloat64(at + DEADLINE_AT, Math.max(page.getFloat64(at + DEADLINE_AT), deadlineIn(ttl)));
+      ttls.push(ttl);
     }
-    head.due = nextDue(rows) ?? Infinity;
+    return ttls;
   }
 
-  /** To be called last. */
-  finish(version: number): void {
-    const head = this.#head;
-    const { due = Infinity } = head;
-    if (this.isMoved) head.stepMax = due === Infinity ? STEP_MS : stepFor(due - head.clock);
-    // Earlier commands leave the row of the head as they always did (R11).
-    if (version < RENEWALS_VERSION) head.due = undefined;
+  /** The caller has deleted the lease's keys. */
+  remove(id: bigint): void {
+    const slot = this.#slots.get(keyOf(id));
+    if (slot === undefined) return;
+    new Uint8Array(this.#change(slot).buffer).fill(0, offsetOf(slot), offsetOf(slot) + SLOT_BYTES);
+    this.#slots.delete(keyOf(id));
+    this.#firstFree = Math.min(this.#firstFree, slot);
   }
-}
 
-/**
- * A lease that lives. One that a command up to version 8 has ended may still have keys, which go with the next
- * commands.
- */
-export function leaseOf(rows: ReadableRows, id: bigint): Lease | undefined {
-  const lease = storedLease(rows, id);
-  return lease?.ttl === ENDED_TTL ? undefined : lease;
-}
-
-/** In the row of a lease that has ended, and still has keys. */
-const ENDED_TTL = 0;
-
-function storedLease(rows: ReadableRows, id: bigint): Lease | undefined {
-  const row = rows.get(rowKeys.lease(id));
-  return row === undefined ? undefined : readLease(row);
-}
-
-/** When the clock must be looked at next; undefined without leases. */
-export function nextDue(rows: ReadableRows): number | undefined {
-  for (const { key } of rows.range(...rowKeys.all(KIND.due))) return deadlineIn(key);
-  return undefined;
-}
-
-export function grant(rows: WritableRows, clock: Clock, id: bigint, ttl: bigint): void {
-  if (ttl > TTL_MAX) throw new Refusal('too large lease TTL');
-  if (storedLease(rows, id) !== undefined) throw new Refusal('lease already exists');
-  count(rows, 'leases', 1);
-  const lease = { ttl: Math.max(1, Number(ttl)), deadline: clock.deadlineIn(Number(ttl)) };
-  rows.set(rowKeys.lease(id), writeLease(lease));
-  rows.set(rowKeys.due(lease.deadline, id), PRESENT);
-  clock.forgetDue();
-}
-
-/** Renews the leases with these packed ids. Returns, packed alike, the seconds that each lives again; 0 for none. */
-export function* renew(rows: WritableRows, clock: Clock, renewals: Renewals, packed: Uint8Array): Steps<Uint8Array> {
-  yield* renewals.open();
-  const seconds = new Uint8Array(packed.length);
-  const ids = viewOf(packed);
-  for (let at = 0; at + ID_BYTES <= packed.length; at += ID_BYTES) {
-    const key = keyAt(ids, at);
-    const last = renewals.lastOf(key);
-    const lease = last ?? (renewals.hasRoom ? leaseOf(rows, ids.getBigInt64(at)) : undefined);
-    if (lease !== undefined) renewals.add(key, lease.ttl, Math.max(lease.deadline, clock.deadlineIn(lease.ttl)), last);
-    const ttl = lease?.ttl ?? (renewals.hasRoom ? 0 : renewInRow(rows, clock, ids.getBigInt64(at)));
-    putNumber(seconds, at, ttl);
-    if (last === undefined && at % (PAGE * ID_BYTES) === 0 && at > 0) yield;
+  /** A key has moved from one lease to another; 0 stands for none. */
+  move(key: string, from: bigint, to: bigint): void {
+    if (from === to) return;
+    if (from !== 0n) {
+      const keys = this.#keys.get(keyOf(from));
+      if (keys?.delete(key) === true) this.#attached--;
+      if (keys?.size === 0) this.#keys.delete(keyOf(from));
+    }
+    if (to === 0n) return;
+    this.#keys.getOrInsertComputed(keyOf(to), () => new BTree(undefined, compareKeys)).set(key, undefined);
+    this.#attached++;
   }
-  return seconds;
-}
 
-/** The same for one lease, without the queue of renewals: up to version 8, and while the queue is full. */
-export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): number {
-  const lease = leaseOf(rows, id);
-  if (lease === undefined) return 0;
-  const deadline = Math.max(lease.deadline, clock.deadlineIn(lease.ttl));
-  rows.set(rowKeys.lease(id), writeLease({ ...lease, deadline }));
-  if (isDueExact(rows, lease)) {
-    rows.delete(rowKeys.due(lease.deadline, id));
-    rows.set(rowKeys.due(deadline, id), PRESENT);
-    clock.forgetDue();
+  countKeys(id: bigint): number {
+    return this.#keys.get(keyOf(id))?.size ?? 0;
   }
-  return lease.ttl;
-}
 
-/**
- * Ends a lease, and deletes its keys at one revision. Unless they leave a mark, they count as deletions of the command.
- */
-export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers, renewals: Renewals): Steps<void> {
-  const lease = leaseOf(rows, id);
-  if (lease === undefined) throw new Refusal('requested lease not found');
-  const extent = answers.version >= ATOMIC_VERSION ? yield* extentOf(rows, head, id) : undefined;
-  if (extent !== undefined) answers.take({ bytes: 0, deleted: extent.weight > answers.markAbove ? 0 : extent.weight });
-  else if (answers.countsAll) {
-    const deleted = firstKeys(answers.counted(rows), head, id, ENDED_KEYS_MAX).weight;
-    if (deleted > PAGE) yield;
-    answers.take({ bytes: 0, deleted });
+  /** The keys of a lease as they are now, in order. They may be detached while the caller goes through them. */
+  keysOf(id: bigint): readonly string[] {
+    return this.#keys.get(keyOf(id))?.keysArray() ?? [];
   }
-  if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
-  if (extent !== undefined) yield* remove(rows, head, id, extent, answers);
-  else yield* removeSome(new Writing(rows, head, answers.version), id, ENDED_KEYS_MAX);
-  // Last: until its first change, the request may be put off.
-  yield* renewals.open();
-  renewals.remove(keyOf(id));
-}
 
-/**
- * Notes the keys that these puts will hang on leases. Throws a Refusal, before any change, if a lease would have too
- * many. A lease is not told of keys that go, so its keys are counted anew when its number reaches the limit.
- */
-export function* reserveKeys({ rows, head, version }: Writing, puts: readonly PutRequest[]): Steps<void> {
-  if (version < ATOMIC_VERSION) return;
-  const byLease = new Map<string, { readonly id: bigint; readonly keys: Uint8Array[] }>();
-  for (const { key, lease: id } of puts) {
-    if (id === 0n) continue;
-    const { keys } = byLease.get(idKey(id)) ?? { keys: [] as Uint8Array[] };
-    keys.push(key);
-    byLease.set(idKey(id), { id, keys });
+  /** The first key of a lease that is not below `from`. */
+  firstKeyFrom(id: bigint, from: string): string | undefined {
+    return this.#keys.get(keyOf(id))?.getPairOrNextHigher(from)?.[0];
   }
-  const counted: [bigint, Lease][] = [];
-  for (const { id, keys } of byLease.values()) {
-    const lease = leaseOf(rows, id) as Lease;
-    let [held, added] = [lease.keysAtMost ?? Infinity, keys.length];
-    if (held + added > KEYS_MAX) added = keys.filter((key) => stateOf(rows, head, key)?.lease !== id).length;
-    if (added === 0) continue;
-    if (held + added > KEYS_MAX) held = (yield* extentOf(rows, head, id)).count;
-    if (held + added > KEYS_MAX) throw new Refusal('too many keys on the lease');
-    counted.push([id, { ...lease, keysAtMost: held + added }]);
+
+  /** Whether some key is attached to a lease that does not exist, as may happen in the middle of an install. */
+  get hasOrphanedKeys(): boolean {
+    return this.#keys.keys().some((key) => !this.#slots.has(key));
   }
-  for (const [id, lease] of counted) rows.set(rowKeys.lease(id), writeLease(lease));
-}
 
-/** Whether its `due` row follows the deadline in its own row. Before version 2, none did. */
-function isDueExact(rows: ReadableRows, { ttl }: Lease): boolean {
-  return ttl > SHORT_TTL_MAX && usageOf(rows) !== undefined;
-}
+  /** Writes the rows of the pages that have changed. */
+  save(): void {
+    if (this.#changed.size === 0) return;
+    for (const number of this.#changed) {
+      const page = this.#pages[number] as DataView;
+      const key = rowKey(this.#generation, KIND.leases, new Uint8Array(4));
+      putUint32(key, REST_AT, number);
+      if ((this.#earliest[number] = earliestIn(page)) === Infinity) this.#rows.delete(key);
+      else this.#rows.set(key, new Uint8Array(page.buffer));
+    }
+    this.#changed.clear();
+    this.#nextDeadline = this.#earliest.reduce((least, each) => Math.min(least, each), Infinity);
+  }
 
-/** The ids of all leases; those that end first come first. */
-export function* leasesOf(rows: AnswerRows, deadlineOf: DeadlineOf): Steps<bigint[]> {
-  const alive: { readonly id: bigint; readonly deadline: number }[] = [];
-  yield* eachRow(rows, rowKeys.all(KIND.lease), ({ key, value }) => {
-    const [id, lease] = [idIn(key), readLease(value)];
-    if (lease.ttl === ENDED_TTL) return;
-    rows.hold?.();
-    alive.push({ id, deadline: deadlineOf(id, lease) });
-  });
-  return alive.sort((a, b) => a.deadline - b.deadline).map(({ id }) => id);
-}
+  loadRow(key: Uint8Array, value: Uint8Array): void {
+    const number = uint32At(key, REST_AT);
+    const page = new DataView(copyOf(value).buffer);
+    this.#pageOf(number * PAGE_SLOTS);
+    this.#pages[number] = page;
+    for (let slot = number * PAGE_SLOTS; slot < (number + 1) * PAGE_SLOTS; slot++)
+      if (page.getFloat64(offsetOf(slot) + TTL_AT) > 0) this.#slots.set(keyAt(page, offsetOf(slot)), slot);
+    this.#nextDeadline = Math.min(this.#nextDeadline, (this.#earliest[number] = earliestIn(page)));
+  }
 
-/** The keys that hang on a lease, in order. */
-export function* keysOf(rows: AnswerRows, now: Readable, id: bigint): Steps<Uint8Array[]> {
-  const keys: Uint8Array[] = [];
-  yield* eachKeyOf(rows, now, id, (key) => {
-    rows.hold?.(key.length);
-    keys.push(key);
-  });
-  return keys;
-}
+  #change(slot: number): DataView {
+    this.#changed.add(Math.floor(slot / PAGE_SLOTS));
+    return this.#pageOf(slot);
+  }
 
-function* extentOf(rows: ReadableRows, head: Head, id: bigint): Steps<Extent> {
-  const extent = new Extent();
-  yield* eachKeyOf(rows, head, id, (key) => {
-    extent.add(head, key);
-  });
-  return extent;
-}
-
-function* eachKeyOf(rows: ReadableRows, now: Readable, id: bigint, visit: (key: Uint8Array) => void): Steps<void> {
-  for (let from: Uint8Array | undefined = NOTHING; from !== undefined;) {
-    const { items, next } = pageOfLease(rows, id, from);
-    for (const key of items) if (!isMarked(rows, now, key)) visit(key);
-    from = next;
-    if (from !== undefined || rows.isTimeToPause?.() === true) yield;
+  /** Adds empty pages as far as they are needed. */
+  #pageOf(slot: number): DataView {
+    while (this.#pages.length * PAGE_SLOTS <= slot) {
+      this.#pages.push(new DataView(new ArrayBuffer(PAGE_SLOTS * SLOT_BYTES)));
+      this.#earliest.push(Infinity);
+    }
+    return this.#pages[Math.floor(slot / PAGE_SLOTS)] as DataView;
   }
 }
 
-/** The first keys from `from` on that have an `attached` row for this lease. A mark may have deleted them. */
-export function pageOfLease(rows: ReadableRows, id: bigint, from: Uint8Array): Page<Uint8Array> {
-  const items: Uint8Array[] = [];
-  let left = PAGE;
-  for (const row of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1])) {
-    const key = keyIn(row.key);
-    items.push(key);
-    if ((left -= placesOf(key)) <= 0) return { items, next: after(key) };
-  }
-  return { items, next: undefined };
+/** Packs ids for the request `renew`. */
+export function packIds(ids: readonly bigint[]): Uint8Array {
+  const packed = Buffer.allocUnsafe(ids.length * ID_BYTES);
+  for (const [at, id] of ids.entries()) packed.writeBigInt64BE(id, at * ID_BYTES);
+  return packed;
 }
 
-/** Only the first of them. */
-export function keyFrom(rows: ReadableRows, id: bigint, from: Uint8Array): Uint8Array | undefined {
-  for (const { key } of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1])) return keyIn(key);
-  return undefined;
+export function unpackIds(packed: Uint8Array): bigint[] {
+  const view = new DataView(packed.buffer, packed.byteOffset, packed.length);
+  return Array.from({ length: Math.floor(packed.length / ID_BYTES) }, (_, at) => view.getBigInt64(at * ID_BYTES));
 }
 
-/** The client's key in that of an `attached` row. */
-function keyIn(key: Uint8Array): Uint8Array {
-  return key.subarray(9);
+function offsetOf(slot: number): number {
+  return (slot % PAGE_SLOTS) * SLOT_BYTES;
 }
 
-/** `weight`: how many they count as, `most` at most. */
-function firstKeys(rows: ReadableRows, head: Head, id: bigint, most: number): { keys: Uint8Array[]; weight: number } {
-  let weight = 0;
-  const keys: Uint8Array[] = [];
-  for (const { key } of rows.range(...rowKeys.attachedTo(id))) {
-    keys.push(keyIn(key));
-    weight = Math.min(most, weight + weightOf(head, keyIn(key)));
-    if (weight === most) break;
-  }
-  return { keys, weight };
+function leaseIn(page: DataView, at: number): Lease {
+  return { id: page.getBigInt64(at), ttl: page.getFloat64(at + TTL_AT), deadline: page.getFloat64(at + DEADLINE_AT) };
 }
 
-/** Removes a lease with its keys, and returns their weight. */
-function* remove(rows: WritableRows, head: Head, id: bigint, extent: Extent, answers: Answers): Steps<number> {
-  const writing = new Writing(rows, head, answers.version);
-  if (extent.weight > answers.markAbove) writing.mark(extent, { from: NOTHING, below: undefined }, id);
-  else if (extent.count > 0) yield* writing.delete(yield* keysOf(rows, head, id));
-  writing.end();
-  count(rows, 'leases', -1);
-  rows.delete(rowKeys.lease(id));
-  return extent.weight;
+function* leasesIn(pages: readonly DataView[]): Iterable<Lease> {
+  for (const page of pages)
+    for (let at = 0; at < page.byteLength; at += SLOT_BYTES)
+      if (page.getFloat64(at + TTL_AT) > 0) yield leaseIn(page, at);
 }
 
-/** The same up to version 8: keys beyond a weight of `most` go with later commands, at other revisions. */
-function* removeSome(writing: Writing, id: bigint, most: number): Steps<number> {
-  const { rows, head } = writing;
-  const { keys, weight } = firstKeys(rows, head, id, most);
-  yield* writing.delete(keys);
-  writing.end();
-  if (weight < most) {
-    count(rows, 'leases', -1);
-    rows.delete(rowKeys.lease(id));
-  } else {
-    rows.set(rowKeys.lease(id), writeLease({ ttl: ENDED_TTL, deadline: head.clock }));
-    // Not in this command any more.
-    rows.set(rowKeys.due(head.clock + 1, id), PRESENT);
-  }
-  return weight;
+function earliestIn(page: DataView): number {
+  let earliest = Infinity;
+  for (let at = 0; at < page.byteLength; at += SLOT_BYTES)
+    if (page.getFloat64(at + TTL_AT) > 0) earliest = Math.min(earliest, page.getFloat64(at + DEADLINE_AT));
+  return earliest;
 }
 
-function dueUpTo(rows: ReadableRows, clock: number): { readonly key: Uint8Array; readonly id: bigint }[] {
-  const due = [];
-  for (const { key } of rows.range(...rowKeys.all(KIND.due))) {
-    if (deadlineIn(key) > clock || due.length === ENDED_MAX) break;
-    due.push({ key, id: idIn(key, 9) });
-  }
-  return due;
+function keyOf(id: bigint): LeaseKey {
+  oneId.setBigInt64(0, id);
+  return keyAt(oneId, 0);
 }
 
-function stepFor(leftMs: number): number {
-  return Math.max(STEP_MS, Math.floor(leftMs / STEP_PART));
+function keyAt(ids: DataView, at: number): LeaseKey {
+  return String.fromCharCode(ids.getUint16(at), ids.getUint16(at + 2), ids.getUint16(at + 4), ids.getUint16(at + 6));
 }

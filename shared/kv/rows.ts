@@ -1,244 +1,73 @@
 /**
- * The rows of a store. They are part of its log's fingerprint, so their format never changes for the commands that a
- * log may hold.
+ * The rows of a store on disk. Their checksums add up to the fingerprint that learners compare, so the format must not change.
  *
- *   head                    → revision, compaction, clock of the leases, sizes
- *   event     revision, sub → what happened to a key, with its value
- *   key       key           → its newest event; up to version 8 also if that deleted it
- *   lease     id            → seconds to live, deadline on the clock, how many keys it has at most
- *   due       deadline, id  → the lease may be over then; if it was renewed, it has a later deadline
- *   attached  id, key       → the key ends with the lease
- *   alarm     member, kind  → it is on
- *   rights                  → whether there are users, their revision, the key that signs tokens
- *   user      name          → password, roles
- *   role      name          → permissions
- *   member    id            → a learner that serves the store, and where
- *   gone      key           → the newest event in its `key` row deleted it
- *   usage                   → how many leases there are, and the size of users and roles (since version 2)
+ *   generation 0   head                   the revision, compaction and the clock of leases
+ *                  member  id             a learner that serves the store
+ *                  alarm   member, kind   an alarm that is on
+ *                  leader                 the member that `MoveLeader` has named
+ *                  install                how far the last install has come
+ *   generation n   event   revision, sub  one change of one key, with its value
+ *                  leases  page           the deadlines of up to 64 leases
+ *                  login                  whether login is on, and the revision of users and roles
+ *                  user    name
+ *                  role    name
  *
- * Since version 9:
- *
- *   mark      revision, sub → a large deletion (`marks.ts`)
- *   deleted   key           → its newest event, which deleted it; so reads of the present need not pass over it
- *   trie      node, chunk   → a part of one of the other rows, whose key is too long for a disk (`trie.ts`)
- *   renewals  number        → later deadlines of leases (`renewals.ts`)
- *   install                 → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
+ * A generation is one whole set of keys, leases and users. An install fills a new one, and then replaces the live one with it.
  */
-import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
-import { ByteReader, ByteWriter } from '../machine/bytes.ts';
-import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
+import { putUint32, uint32At } from '../base/bytes.ts';
+import type { Row } from '../machine/state-machine.ts';
 
-/** The first byte of a row's key. The numbers are part of the format. */
+/** What a store needs of the replica that holds its rows. Reading a row with a wrong checksum throws. */
+export interface StoreRows {
+  get(key: Uint8Array): Uint8Array | undefined;
+  /** The rows with from ≤ key < below, whatever this command has `set` or deleted. Leave the loop before yielding. */
+  range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
+  /** Adds a new row with the value `header` + `value`. It may reach the disk before its command has ended. */
+  append(key: Uint8Array, header: Uint8Array, value: Uint8Array): void;
+  /** These two changes are saved together with the end of their command. */
+  set(key: Uint8Array, value: Uint8Array): void;
+  delete(key: Uint8Array): void;
+  /** Makes the error for a row that should be there and is not. Throwing it stops the log at this learner. */
+  damage(what: string): Error;
+}
+
+/** The byte after the generation in the key of a row. */
 export const KIND = {
   head: 0,
-  event: 1,
-  key: 2,
-  lease: 3,
-  due: 4,
-  attached: 5,
-  alarm: 6,
-  rights: 7,
+  member: 1,
+  alarm: 2,
+  leader: 3,
+  install: 4,
+  event: 5,
+  leases: 6,
+  login: 7,
   user: 8,
   role: 9,
-  member: 10,
-  gone: 11,
-  usage: 12,
-  mark: 13,
-  deleted: 14,
-  trie: 15,
-  renewals: 20,
-  install: 64,
-  /** The member that `MoveLeader` has named (since version 9). */
-  leader: 65,
 } as const;
 
-/** Up to version 8, of a client's key and of the bounds of a permission: the longest row with a key has nine more. */
-export const PLAIN_KEY_BYTES_MAX = KEY_BYTES_MAX - 9;
-/** Of the name of a user or role. Every request and token of a user has its name. */
-export const NAME_BYTES_MAX = PLAIN_KEY_BYTES_MAX;
+/** The generation of the rows that belong to the store itself, whatever state it holds. */
+export const COMMON = 0;
 
-/** The keys from `from` on, below `below`; undefined: to the last one. */
-export interface Bounds {
-  readonly from: Uint8Array;
-  readonly below: Uint8Array | undefined;
-}
+/** The generation and the kind come before the rest of a key. */
+export const REST_AT = 5;
 
-/** Where an event stands: its revision, and its place among the events of that revision. */
-export interface Place {
-  readonly revision: number;
-  readonly sub: number;
-}
-
-/** The state of a key after its newest event. A deleted one has version 0. */
-export interface KeyState extends Place {
-  /** The revision that made the key. */
-  readonly create: number;
-  readonly version: number;
-  /** 0 for none. */
-  readonly lease: bigint;
-  /** Bytes of the value. */
-  readonly size: number;
-}
-
-export interface Event extends KeyState {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  /** The event that this one replaced; revision 0 for none. */
-  readonly before: Place;
-}
-
-/**
- * A deletion whose events take `count` places from this one on. It covers the keys with from ≤ key < below that were
- * there before it.
- */
-export interface Mark extends Place {
-  readonly count: number;
-  readonly from: Uint8Array;
-  readonly below: Uint8Array;
-  /** It covers only the keys of this lease; 0: all. */
-  readonly lease: bigint;
-}
-
-export interface Lease {
-  /** Seconds. */
-  readonly ttl: number;
-  /** Milliseconds on the clock of the store. The queue of renewals may have a later one. */
-  readonly deadline: number;
-  /** It has no more keys than this. Undefined until they are counted. */
-  readonly keysAtMost?: number | undefined;
-}
-
-/** A row that says all by its key. */
-export const PRESENT = Uint8Array.of(1);
+/** This key is above those of all generations. */
+export const END_OF_ROWS = Uint8Array.of(0xff);
 
 const NOTHING = new Uint8Array(0);
 
-export const rowKeys = {
-  head: Uint8Array.of(KIND.head),
-  rights: Uint8Array.of(KIND.rights),
-  usage: Uint8Array.of(KIND.usage),
-  install: Uint8Array.of(KIND.install),
-  leader: Uint8Array.of(KIND.leader),
-  event: (place: Place): Uint8Array => placed(KIND.event, place),
-  mark: (place: Place): Uint8Array => placed(KIND.mark, place),
-  key: (key: Uint8Array): Uint8Array => prefixed(KIND.key, NOTHING, key),
-  gone: (key: Uint8Array): Uint8Array => prefixed(KIND.gone, NOTHING, key),
-  deleted: (key: Uint8Array): Uint8Array => prefixed(KIND.deleted, NOTHING, key),
-  lease: (id: bigint): Uint8Array => prefixed(KIND.lease, idBytes(id)),
-  due: (deadline: number, id: bigint): Uint8Array => {
-    const bytes = prefixed(KIND.due, new Uint8Array(8), idBytes(id));
-    putNumber(bytes, 1, deadline);
-    return bytes;
-  },
-  attached: (id: bigint, key: Uint8Array): Uint8Array => prefixed(KIND.attached, idBytes(id), key),
-  alarm: (member: bigint, kind: number): Uint8Array => prefixed(KIND.alarm, idBytes(member), Uint8Array.of(kind)),
-  member: (id: bigint): Uint8Array => prefixed(KIND.member, idBytes(id)),
-  user: (name: string): Uint8Array => prefixed(KIND.user, new TextEncoder().encode(name)),
-  role: (name: string): Uint8Array => prefixed(KIND.role, new TextEncoder().encode(name)),
-  /** All rows of a kind: [first, below). */
-  all: (kind: number): [Uint8Array, Uint8Array] => [Uint8Array.of(kind), Uint8Array.of(kind + 1)],
-  /** The keys that hang on a lease: [first, below). */
-  attachedTo: (id: bigint): [Uint8Array, Uint8Array] => {
-    const next = id === -1n ? Uint8Array.of(KIND.attached + 1) : prefixed(KIND.attached, idBytes(id + 1n));
-    return [prefixed(KIND.attached, idBytes(id)), next];
-  },
-};
-
-/** The place in the key of an event. */
-export function placeIn(key: Uint8Array): Place {
-  return { revision: numberAt(key, 1), sub: uint32At(key, 9) };
+export function rowKey(generation: number, kind: number, rest: Uint8Array = NOTHING): Uint8Array {
+  const key = new Uint8Array(REST_AT + rest.length);
+  putUint32(key, 0, generation);
+  key[REST_AT - 1] = kind;
+  key.set(rest, REST_AT);
+  return key;
 }
 
-/** The deadline in the key of a `due` row. */
-export function deadlineIn(key: Uint8Array): number {
-  return numberAt(key, 1);
+export function generationIn(key: Uint8Array): number {
+  return uint32At(key, 0);
 }
 
-/** The lease or member in a row's key; `at`: where it begins. */
-export function idIn(key: Uint8Array, at = 1): bigint {
-  return new DataView(key.buffer, key.byteOffset, key.byteLength).getBigInt64(at);
-}
-
-export function writeKey(state: KeyState): Uint8Array {
-  const to = new ByteWriter(24);
-  putState(to, state);
-  return to.done();
-}
-
-export function readKey(row: Uint8Array): KeyState {
-  return stateFrom(new ByteReader(row, 'a key of the store'));
-}
-
-export function writeEvent(state: KeyState, key: Uint8Array, value: Uint8Array, before: Place): Uint8Array {
-  const to = new ByteWriter(key.length + value.length + 48);
-  putState(to, state);
-  to.varint(before.revision).varint(before.sub).varint(key.length).raw(key).raw(value);
-  return to.done();
-}
-
-export function readEvent(row: Uint8Array): Event {
-  const from = new ByteReader(row, 'an event of the store');
-  const { revision, sub, create, version, lease, size } = stateFrom(from);
-  const before = { revision: from.varint(), sub: from.varint() };
-  const key = from.raw(from.varint());
-  return { revision, sub, create, version, lease, size, before, key, value: from.rest() };
-}
-
-export function writeLease({ ttl, deadline, keysAtMost }: Lease): Uint8Array {
-  const to = new ByteWriter(16).varint(ttl).varint(deadline);
-  return (keysAtMost === undefined ? to : to.varint(keysAtMost)).done();
-}
-
-export function readLease(row: Uint8Array): Lease {
-  const from = new ByteReader(row, 'a lease of the store');
-  return { ttl: from.varint(), deadline: from.varint(), keysAtMost: from.ended ? undefined : from.varint() };
-}
-
-export function writeMark({ revision, sub, count, lease, from, below }: Mark): Uint8Array {
-  const to = new ByteWriter().varint(revision).varint(sub).varint(count).raw(idBytes(lease));
-  return to.varint(from.length).raw(from).raw(below).done();
-}
-
-export function readMark(row: Uint8Array): Mark {
-  const from = new ByteReader(row, 'a mark of the store');
-  const numbers = { revision: from.varint(), sub: from.varint(), count: from.varint(), lease: idIn(from.raw(8), 0) };
-  return { ...numbers, from: from.raw(from.varint()), below: from.rest() };
-}
-
-function putState(to: ByteWriter, { revision, sub, create, version, lease, size }: KeyState): void {
-  to.varint(revision).varint(sub).varint(create).varint(version).varint(size);
-  if (lease === 0n) to.varint(0);
-  else to.varint(1).raw(idBytes(lease));
-}
-
-export function stateFrom(from: ByteReader): KeyState {
-  const revision = from.varint();
-  const sub = from.varint();
-  const create = from.varint();
-  const version = from.varint();
-  const size = from.varint();
-  const lease = from.varint() === 0 ? 0n : idIn(from.raw(8), 0);
-  return { revision, sub, create, version, lease, size };
-}
-
-function idBytes(id: bigint): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigInt64(0, id);
-  return bytes;
-}
-
-function placed(kind: number, { revision, sub }: Place): Uint8Array {
-  const bytes = new Uint8Array(13);
-  bytes[0] = kind;
-  putNumber(bytes, 1, revision);
-  putUint32(bytes, 9, sub);
-  return bytes;
-}
-
-function prefixed(kind: number, first: Uint8Array, second: Uint8Array = NOTHING): Uint8Array {
-  const bytes = new Uint8Array(1 + first.length + second.length);
-  bytes[0] = kind;
-  bytes.set(first, 1);
-  bytes.set(second, 1 + first.length);
-  return bytes;
+export function kindIn(key: Uint8Array): number {
+  return key[REST_AT - 1] as number;
 }

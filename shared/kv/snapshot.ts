@@ -28,23 +28,6 @@ export function writeRecord(to: ByteWriter, record: Recorded): void {
   to.varint(bytes.length).raw(bytes);
 }
 
-/** The field `key` of a record, as a `Listed` writes it. */
-export const KEY_RECORD = { tag: 0x2a, keysOnly: false };
-
-/** Makes a record of each of the `count` items of such a list, without decoding them. */
-export function asRecords(list: Uint8Array, count: number): Uint8Array {
-  const to = new ByteWriter(list.length + count * LENGTH_BYTES_MAX);
-  for (const from = new ByteReader(list, 'a list of keys'); !from.ended;) {
-    const tag = from.varint();
-    const item = from.raw(from.varint());
-    to.varint(1 + varintSize(item.length) + item.length)
-      .varint(tag)
-      .varint(item.length)
-      .raw(item);
-  }
-  return to.done();
-}
-
 /** What follows the records of a snapshot that has so many bytes up to here. */
 export function paddingAfter(size: number): Uint8Array {
   return new Uint8Array(BLOCK_BYTES - (size % BLOCK_BYTES));

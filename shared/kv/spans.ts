@@ -1,11 +1,11 @@
-/**
- * The keys that a user may read or write. One user can have 100,000 permissions, and a command keeps them while it
- * pauses. As objects they would take many times the memory that is counted for their rows (R14), so they are packed.
- */
+/** The keys that a user may read or write, packed into arrays: one user can have 100,000 permissions. */
 import { compareBytes } from '../base/batch.ts';
 import { joined, partOf } from '../base/bytes.ts';
 import { partitionPoint } from '../base/search.ts';
-import type { Bounds } from './rows.ts';
+import type { Bounds } from './bounds.ts';
+
+/** The memory of an object without any span. */
+const SPANS_BYTES = 600;
 
 export class Spans {
   /** `from` and `below` of each span, one after the other. */
@@ -27,6 +27,10 @@ export class Spans {
       this.#below[at] = offset + from.length;
       offset += from.length + below.length;
     }
+  }
+
+  get memoryBytes(): number {
+    return SPANS_BYTES + this.#bytes.length + this.#from.byteLength + this.#below.byteLength;
   }
 
   /** Whether one of the spans holds all of the wanted one. */

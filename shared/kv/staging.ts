@@ -1,111 +1,117 @@
-/** Turns the records of a state into the rows of the idle bank, for `install.ts`. */
+/** Puts the records of an install into the generation that it stages. Each function throws a Refusal for what no store can hold. */
 import { LIMITS } from '../base/limits.ts';
-import type { WritableRows } from '../machine/state-machine.ts';
+import { decodeText } from '../base/text.ts';
+import { encodeText } from '../machine/json.ts';
+import { User } from '../wire/gen-store/etcd/auth.ts';
+import type { Role } from '../wire/gen-store/etcd/auth.ts';
 import { Event_EventType, KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Event } from '../wire/gen-store/etcd/kv.ts';
-import type { SnapshotLease } from '../wire/gen-store/synod/store/v1/snapshot.ts';
+import { keyToText } from './bounds.ts';
 import { Refusal } from './errors.ts';
-import { leaseOf, TTL_MAX } from './leases.ts';
-import { weightOf } from './long-keys.ts';
-import { idIn, KIND, PRESENT, readKey, rowKeys, writeEvent, writeKey, writeLease } from './rows.ts';
-import type { KeyState } from './rows.ts';
+import { NO_AUTHOR, NOWHERE } from './events.ts';
+import type { Generation } from './generation.ts';
 import type { Recorded } from './snapshot.ts';
-import { stageRole, stageUser } from './staged-rights.ts';
-import { PAGE } from './steps.ts';
-import type { Steps } from './steps.ts';
-import { count } from './usage.ts';
+import type { Staged } from './state.ts';
+import { requireName, ROOT, sortByBytes } from './users.ts';
+import type { Users } from './users.ts';
 
-/** What the head must know of the staged state. */
-export interface Tally {
-  /** Keys may share a revision. Nobody can watch it any more, so any number that differs will do for their order. */
-  sub: number;
-  /** Of keys and values. */
-  bytes: number;
-  /** The greatest one of a key. */
-  revision: number;
-  hasLongKeys: boolean;
-  /** When the leases begin, on the clock of the store. */
-  readonly clock: number;
-}
+/** The most users that the answer to an install names. */
+const NAMED_USERS_MAX = 1_000;
 
-/** Throws a Refusal for a record that no store can have. */
-export function stage(idle: WritableRows, tally: Tally, record: Recorded | undefined): void {
+export function stageRecord(staged: Generation, progress: Staged, record: Recorded | undefined): void {
   switch (record?.$case) {
     case 'key':
-      return stageKey(idle, tally, record.value);
-    case 'lease':
-      return stageLease(idle, tally, record.value);
+      if (staged.newest(keyToText(record.value.key)) !== undefined) throw new Refusal('the install has a key twice');
+      if (record.value.lease !== 0n && !staged.leases.has(record.value.lease))
+        throw new Refusal('requested lease not found');
+      return stageKey(staged, progress, record.value);
+    case 'lease': {
+      const { id, grantedTtl } = record.value;
+      staged.leases.requireGrantable(id, grantedTtl);
+      // The lease gets its whole TTL, not what was left of it, because its holder needs time to find this store.
+      const ttl = Math.max(1, Number(grantedTtl));
+      return staged.leases.add({ id, ttl, deadline: progress.clock + 1_000 * ttl });
+    }
     case 'role':
-      return stageRole(idle, record.value);
+      return stageRole(staged.users, record.value);
     case 'user':
-      return stageUser(idle, record.value);
+      return stageUser(staged.users, record.value);
     default:
       throw new Refusal('a record of the install is no key, lease, role or user');
   }
 }
 
-/** The key loses what was staged for it, so the bank has no history and does not grow with the changes. */
-export function stageChange(idle: WritableRows, tally: Tally, { type, kv = KeyValue.create() }: Event): void {
-  const { key } = kv;
-  const row = idle.get(rowKeys.key(key));
-  if (row !== undefined) {
-    const before = readKey(row);
-    idle.delete(rowKeys.event(before));
-    idle.delete(rowKeys.key(key));
-    if (before.lease !== 0n) idle.delete(rowKeys.attached(before.lease, key));
-    tally.bytes -= key.length + before.size;
+/** The change replaces what was staged for its key, so the generation has no history and does not grow with the changes. */
+export function stageChange(staged: Generation, progress: Staged, { type, kv = KeyValue.create() }: Event): void {
+  const key = keyToText(kv.key);
+  const before = staged.newest(key);
+  if (before !== undefined) {
+    staged.events.remove(before, key.length + before.size);
+    staged.leases.move(key, before.lease, 0n);
+    staged.index.delete(key);
   }
-  if (type !== Event_EventType.DELETE) putKey(idle, tally, kv);
+  if (type !== Event_EventType.DELETE) stageKey(staged, progress, kv);
 }
 
-/** Throws a Refusal for a key that would never end. It looks at one key of each lease. */
-export function* requireLeases(idle: WritableRows): Steps<void> {
-  const [first, end] = rowKeys.all(KIND.attached);
-  for (let [from, seen] = [first, 1]; from[0] === KIND.attached; seen++) {
-    const [row] = idle.range(from, end);
-    if (row === undefined) return;
-    const id = idIn(row.key);
-    if (leaseOf(idle, id) === undefined) throw new Refusal('the install has a key without its lease');
-    from = rowKeys.attachedTo(id)[1];
-    if (seen % PAGE === 0) yield;
+/**
+ * Completes the staged users. An install never opens a store: if login is on here, it stays on, and a user who comes without a
+ * password keeps the one that it has here. Unless `rootHash` is empty, root gets that password.
+ */
+export function settleUsers(
+  staged: Users,
+  live: Users,
+  isOnAtSource: boolean,
+  rootHash: string,
+): { readonly auth: boolean; readonly withoutPassword: string[] } {
+  if (live.isOn && !isOnAtSource) {
+    // Anybody may have made the users of a source without login, and given them any role. So those of this store stay instead.
+    staged.deleteAll();
+    for (const name of live.names('role')) staged.putRole(live.role(name) as Role);
+    for (const name of live.names('user')) staged.putUser(live.user(name) as User);
   }
+  if (rootHash !== '')
+    stageUser(staged, User.fromPartial({ name: encodeText(ROOT), password: encodeText(rootHash), roles: [ROOT] }));
+  const withoutPassword: string[] = [];
+  for (const name of staged.names('user')) {
+    const user = staged.user(name) as User;
+    if (user.password.length > 0 || user.options?.noPassword === true) continue;
+    // While login is off here, anybody may have set the password that the user has here.
+    const password = live.isOn ? live.user(name)?.password : undefined;
+    if (password !== undefined && password.length > 0) staged.putUser({ ...user, password });
+    else if (withoutPassword.length < NAMED_USERS_MAX) withoutPassword.push(name);
+  }
+  const auth = isOnAtSource || live.isOn;
+  if (auth && staged.user(ROOT)?.roles.includes(ROOT) !== true) throw new Refusal('root user does not have root role');
+  // The higher revision refuses changes that the replaced permissions allowed, and that are still on their way.
+  staged.restart(auth, live.revision + 1);
+  return { auth, withoutPassword };
 }
 
-function stageKey(idle: WritableRows, tally: Tally, kv: KeyValue): void {
-  if (idle.get(rowKeys.key(kv.key)) !== undefined) throw new Refusal('the install has a key twice');
-  if (kv.lease !== 0n && leaseOf(idle, kv.lease) === undefined) throw new Refusal('requested lease not found');
-  putKey(idle, tally, kv);
-}
-
-function putKey(idle: WritableRows, tally: Tally, kv: KeyValue): void {
+function stageKey(staged: Generation, progress: Staged, kv: KeyValue): void {
   const { key, value, lease, createRevision, modRevision, version } = kv;
   if (key.length === 0) throw new Refusal('key is not provided');
-  const isCounted = (number: bigint): boolean => number >= 1n && number <= LIMITS.firstRevisionMax;
-  if (![createRevision, modRevision, version].every(isCounted) || createRevision > modRevision)
+  const isInRange = (number: bigint): boolean => number >= 1n && number <= LIMITS.firstRevisionMax;
+  if (![createRevision, modRevision, version].every(isInRange) || createRevision > modRevision)
     throw new Refusal('a revision or version of the install is out of range');
-  const place = { revision: Number(modRevision), sub: tally.sub++ % 2 ** 32 };
-  const state: KeyState = {
-    ...place,
-    create: Number(createRevision),
-    version: Number(version),
-    lease,
-    size: value.length,
-  };
-  idle.set(rowKeys.event(state), writeEvent(state, key, value, { revision: 0, sub: 0 }));
-  idle.set(rowKeys.key(key), writeKey(state));
-  if (lease !== 0n) idle.set(rowKeys.attached(lease, key), PRESENT);
-  tally.bytes += key.length + value.length;
-  tally.revision = Math.max(tally.revision, state.revision);
-  tally.hasLongKeys ||= weightOf({ hasLongKeys: true }, key) > 1;
+  // Keys may share a revision. Nobody can watch that revision any more, so any numbers that differ will do for their order.
+  const place = { revision: Number(modRevision), sub: progress.events++ % 2 ** 32 };
+  const state = { ...place, create: Number(createRevision), version: Number(version), lease, size: value.length };
+  staged.events.insert({ ...state, ...NO_AUTHOR, before: NOWHERE, operation: 0, key, value });
+  staged.record(keyToText(key), state);
+  progress.revision = Math.max(progress.revision, state.revision);
 }
 
-/** It gets its whole time, not what was left of it: its holder needs time to find this store. */
-function stageLease(idle: WritableRows, { clock }: Tally, { id, grantedTtl }: SnapshotLease): void {
-  if (grantedTtl > TTL_MAX) throw new Refusal('too large lease TTL');
-  if (leaseOf(idle, id) !== undefined) throw new Refusal('lease already exists');
-  count(idle, 'leases', 1);
-  const ttl = Math.max(1, Number(grantedTtl));
-  const deadline = clock + 1_000 * ttl;
-  idle.set(rowKeys.lease(id), writeLease({ ttl, deadline }));
-  idle.set(rowKeys.due(deadline, id), PRESENT);
+/** A role that comes again gets the new permissions as well. */
+function stageRole(users: Users, role: Role): void {
+  const name = decodeText(role.name);
+  requireName(name, 'role');
+  users.putRole({ ...role, keyPermission: [...(users.role(name)?.keyPermission ?? []), ...role.keyPermission] });
+}
+
+/** A user that comes again gets the new roles as well. */
+function stageUser(users: Users, user: User): void {
+  const name = decodeText(user.name);
+  requireName(name, 'user');
+  const roles = sortByBytes(new Set([...(users.user(name)?.roles ?? []), ...user.roles]));
+  users.putUser({ ...user, roles, options: { noPassword: user.options?.noPassword === true } });
 }

@@ -1,14 +1,27 @@
 /**
- * Work that may take long is a generator: it yields about every millisecond, so that others can go first. In a command
- * nobody else changes the store meanwhile.
+ * Work that may take long is a generator. It yields about every millisecond, so that the scheduler can run other work in between.
  */
 export type Steps<T> = Generator<void, T, undefined>;
 
-/** Keys that are looked at between two pauses. */
+/** How many keys are looked at between two pauses. */
 export const PAGE = 500;
 
+const PAUSE_BYTES = 1024 * 1024;
+
+/** Tells when it is time for a pause while rows of any size are read or written. */
+export class Pace {
+  #bytes = 0;
+
+  isPauseAfter(bytes: number, rows = 1): boolean {
+    this.#bytes += bytes + (rows * PAUSE_BYTES) / PAGE;
+    if (this.#bytes < PAUSE_BYTES) return false;
+    this.#bytes = 0;
+    return true;
+  }
+}
+
 /** Does the work without pauses. */
-export function atOnce<T>(work: Steps<T>): T {
+export function atOnce<T>(work: Generator<unknown, T, undefined>): T {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;

@@ -1,197 +1,311 @@
-/** The commands that change users and roles. */
+/** The users, roles and permissions of a store, as in etcd. Every change either throws a Refusal or takes effect whole. */
 import { compareBytes } from '../base/batch.ts';
+import { copyOf } from '../base/bytes.ts';
 import { decodeText } from '../base/text.ts';
-import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
-import { Role, User } from '../wire/gen-store/etcd/auth.ts';
-import type {
-  AuthRoleAddRequest,
-  AuthRoleDeleteRequest,
-  AuthRoleGrantPermissionRequest,
-  AuthRoleRevokePermissionRequest,
-  AuthUserAddRequest,
-  AuthUserChangePasswordRequest,
-  AuthUserDeleteRequest,
-  AuthUserGrantRoleRequest,
-  AuthUserRevokeRoleRequest,
-} from '../wire/gen-store/etcd/rpc.ts';
+import { ByteReader, ByteWriter } from '../machine/bytes.ts';
+import { encodeText } from '../machine/json.ts';
+import { Permission_Type, Role, User } from '../wire/gen-store/etcd/auth.ts';
+import type * as Rpc from '../wire/gen-store/etcd/rpc.ts';
+import { boundsOf, isOpen } from './bounds.ts';
 import { Refusal } from './errors.ts';
-import { requireStorable } from './long-keys.ts';
-import { eachRow, isOpen } from './reading.ts';
-import type { AnswerRows } from './reading.ts';
-import { readRights, ROOT, roleOf, userOf, writeRights } from './rights.ts';
-import { KIND, NAME_BYTES_MAX, rowKeys } from './rows.ts';
-import type { Steps } from './steps.ts';
-import { count, sizeOfRights } from './usage.ts';
+import { KIND, kindIn, rowKey } from './rows.ts';
+import type { StoreRows } from './rows.ts';
+import { Spans } from './spans.ts';
 
-/** Permissions of a role, and roles of a user. Each change writes all of them. */
+/** The name of the user, and of the role, that may do everything. */
+export const ROOT = 'root';
+export const NAME_BYTES_MAX = 1_891;
+/** The most permissions of a role, and the most roles of a user. */
 export const GRANTS_MAX = 1_000;
+/** All users and roles are in memory, and the quota does not count them, so they have a limit of their own. */
+export const USERS_BYTES_MAX = 8 * 1024 * 1024;
 
-export function enableAuth(rows: WritableRows, tokenKey: Uint8Array): void {
-  const rights = readRights(rows);
-  if (rights.isOn) return;
-  const root = userOf(rows, ROOT);
-  if (root === undefined) throw new Refusal('root user does not exist');
-  if (!root.roles.includes(ROOT)) throw new Refusal('root user does not have root role');
-  writeRights(rows, { ...rights, isOn: true, tokenKey });
+/** Towards that limit, a user or role counts its row, and these bytes for itself and for each of its grants. */
+const OVERHEAD = { record: 128, grant: 64 };
+const EVERYTHING = new Spans([{ from: new Uint8Array(0), below: undefined }]);
+
+interface Account extends User {
+  /** The revision at which the password was set. Earlier logins have ended. */
+  readonly passwordSince: number;
 }
 
-export function disableAuth(rows: WritableRows): void {
-  const { isOn, revision, tokenKey } = readRights(rows);
-  if (isOn) writeRights(rows, { isOn: false, revision: revision + 1, tokenKey });
-}
+export class Users {
+  isOn = false;
+  /** It rises with every change. A change of keys is refused if its caller was identified at an earlier revision. */
+  revision = 1;
+  /** Logins from before this revision have ended, because login was switched off or an install replaced all users. */
+  #loginsSince = 0;
+  readonly #rows: StoreRows;
+  readonly #generation: number;
+  readonly #users = new Map<string, Account>();
+  readonly #roles = new Map<string, Role>();
+  #bytes = 0;
+  /** Caches what a user may read and write, because sorting 100,000 permissions takes far longer than a request. */
+  readonly #allowed = new Map<string, Spans>();
+  #allowedBytes = 0;
 
-/** The learner that was asked has made a hash of the password. */
-export function addUser(rows: WritableRows, { name, options, hashedPassword }: AuthUserAddRequest): void {
-  if (name === '') throw new Refusal('user name is empty');
-  requireShort(name);
-  if (userOf(rows, name) !== undefined) throw new Refusal('user name already exists');
-  const noPassword = options?.noPassword === true;
-  const password = new TextEncoder().encode(noPassword ? '' : hashedPassword);
-  putUser(rows, { name: new TextEncoder().encode(name), password, roles: [], options: { noPassword } });
-}
+  constructor(rows: StoreRows, generation: number) {
+    this.#rows = rows;
+    this.#generation = generation;
+  }
 
-export function deleteUser(rows: WritableRows, { name }: AuthUserDeleteRequest): void {
-  if (name === ROOT && readRights(rows).isOn) throw new Refusal('invalid auth management');
-  requireUser(rows, name);
-  replace(rows, rowKeys.user(name), undefined);
-  changed(rows);
-}
+  user(name: string): User | undefined {
+    return this.#users.get(name);
+  }
 
-export function changePassword(rows: WritableRows, { name, hashedPassword }: AuthUserChangePasswordRequest): void {
-  const user = requireUser(rows, name);
-  const password = new TextEncoder().encode(user.options?.noPassword === true ? '' : hashedPassword);
-  putUser(rows, { ...user, password });
-}
+  role(name: string): Role | undefined {
+    return this.#roles.get(name);
+  }
 
-export function grantRole(rows: WritableRows, { user: name, role }: AuthUserGrantRoleRequest): void {
-  const user = requireUser(rows, name);
-  if (role !== ROOT) requireRole(rows, role);
-  if (user.roles.includes(role)) return;
-  if (user.roles.length >= GRANTS_MAX) throw new Refusal('request is too large');
-  putUser(rows, { ...user, roles: [...user.roles, role].sort(byBytes) });
-}
+  /** The names are in the order of their bytes. */
+  names(kind: 'user' | 'role'): string[] {
+    return sortByBytes(kind === 'user' ? this.#users.keys() : this.#roles.keys());
+  }
 
-export function revokeRole(rows: WritableRows, { name, role }: AuthUserRevokeRoleRequest): void {
-  if (name === ROOT && role === ROOT && readRights(rows).isOn) throw new Refusal('invalid auth management');
-  const user = requireUser(rows, name);
-  if (!user.roles.includes(role)) throw new Refusal('role is not granted to the user');
-  putUser(rows, { ...user, roles: user.roles.filter((each) => each !== role) });
-}
+  /** Whether a login that happened at this revision is still good. */
+  isLoggedIn(name: string, revision: number): boolean {
+    return revision >= Math.max(this.#loginsSince, this.#users.get(name)?.passwordSince ?? Infinity);
+  }
 
-export function addRole(rows: WritableRows, { name }: AuthRoleAddRequest): void {
-  if (name === '') throw new Refusal('role name is empty');
-  requireShort(name);
-  if (roleOf(rows, name) !== undefined) throw new Refusal('role name already exists');
-  putRole(rows, { name: new TextEncoder().encode(name), keyPermission: [] });
-}
+  /** The keys that a user may read, or write. */
+  allowed(name: string, { roles }: User, type: Permission_Type): Spans {
+    if (roles.includes(ROOT)) return EVERYTHING;
+    // Thousands of users may share one large role, so the cache could grow far beyond the roles themselves.
+    if (this.#allowedBytes > 2 * USERS_BYTES_MAX) this.#forgetAllowed();
+    return this.#allowed.getOrInsertComputed(`${type} ${name}`, () => {
+      const permissions = roles.flatMap((role) => this.#roles.get(role)?.keyPermission ?? []);
+      const granting = permissions.filter(
+        ({ permType }) => permType === type || permType === Permission_Type.READWRITE,
+      );
+      const spans = new Spans(granting.map(({ key, rangeEnd }) => boundsOf(key, rangeEnd)));
+      this.#allowedBytes += spans.memoryBytes;
+      return spans;
+    });
+  }
 
-export function deleteRole(rows: WritableRows, { role }: AuthRoleDeleteRequest): void {
-  if (role === ROOT && readRights(rows).isOn) throw new Refusal('invalid auth management');
-  requireRole(rows, role);
-  replace(rows, rowKeys.role(role), undefined);
-  for (const user of usersOf(rows))
-    if (user.roles.includes(role)) writeUser(rows, { ...user, roles: user.roles.filter((each) => each !== role) });
-  changed(rows);
-}
+  // ── requests ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-export function grantPermission(
-  rows: WritableRows,
-  { name, perm }: AuthRoleGrantPermissionRequest,
-  version: number,
-): void {
-  if (perm === undefined) throw new Refusal('permission not given');
-  const { key, rangeEnd } = perm;
-  const isRange = rangeEnd.length === 0 || isOpen(rangeEnd) || compareBytes(key, rangeEnd) < 0;
-  if (key.length === 0 || !isRange) throw new Refusal('invalid auth management');
-  for (const bound of [key, rangeEnd]) requireStorable(version, bound);
-  const role = requireRole(rows, name);
-  const others = role.keyPermission.filter((each) => !isSameRange(each, perm));
-  if (others.length >= GRANTS_MAX) throw new Refusal('request is too large');
-  const keyPermission = [...others, perm].sort((a, b) => compareBytes(a.key, b.key));
-  putRole(rows, { ...role, keyPermission });
-}
+  enable(): void {
+    if (this.isOn) return;
+    const root = this.#users.get(ROOT);
+    if (root === undefined) throw new Refusal('root user does not exist');
+    if (!root.roles.includes(ROOT)) throw new Refusal('root user does not have root role');
+    // As in etcd, this is the one change that does not raise the revision.
+    this.isOn = true;
+    this.#saveLogin();
+  }
 
-export function revokePermission(rows: WritableRows, request: AuthRoleRevokePermissionRequest): void {
-  const role = requireRole(rows, request.role);
-  const keyPermission = role.keyPermission.filter((each) => !isSameRange(each, request));
-  if (keyPermission.length === role.keyPermission.length) throw new Refusal('permission is not granted to the role');
-  putRole(rows, { ...role, keyPermission });
-}
+  disable(): void {
+    if (this.isOn) this.restart(false, this.revision + 1);
+  }
 
-function usersOf(rows: ReadableRows): User[] {
-  return [...rows.range(...rowKeys.all(KIND.user))].map(({ value }) => User.decode(value));
-}
+  /** Ends all logins, and continues at this revision. */
+  restart(isOn: boolean, revision: number): void {
+    this.isOn = isOn;
+    this.revision = this.#loginsSince = revision;
+    // An install has staged these users under revisions of its own, which may be higher.
+    for (const [name, user] of this.#users) if (user.passwordSince > revision) this.#writeUser(name, user, revision);
+    this.#saveLogin();
+  }
 
-/** In the order of their bytes. No row is decoded: the roles of one store may take 30 MB of the heap. */
-export function* namesOf(rows: AnswerRows, kind: 'user' | 'role'): Steps<string[]> {
-  const names: string[] = [];
-  yield* eachRow(rows, rowKeys.all(KIND[kind]), ({ key }) => {
-    rows.hold?.(key.length);
-    names.push(decodeText(key.subarray(1)));
-  });
-  return names;
-}
+  /** The learner that was asked has replaced the password by its hash. */
+  addUser({ name, options, hashedPassword }: Rpc.AuthUserAddRequest): void {
+    requireName(name, 'user');
+    if (this.#users.has(name)) throw new Refusal('user name already exists');
+    const noPassword = options?.noPassword === true;
+    const password = encodeText(noPassword ? '' : hashedPassword);
+    this.putUser({ name: encodeText(name), password, roles: [], options: { noPassword } });
+  }
 
-interface KeyRange {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
+  deleteUser({ name }: Rpc.AuthUserDeleteRequest): void {
+    if (name === ROOT && this.isOn) throw new Refusal('invalid auth management');
+    this.#requireUser(name);
+    this.#writeUser(name, undefined, 0);
+    this.#changed();
+  }
 
-function isSameRange(a: KeyRange, b: KeyRange): boolean {
-  return compareBytes(a.key, b.key) === 0 && compareBytes(a.rangeEnd, b.rangeEnd) === 0;
-}
+  changePassword({ name, hashedPassword }: Rpc.AuthUserChangePasswordRequest): void {
+    const user = this.#requireUser(name);
+    this.putUser({ ...user, password: encodeText(user.options?.noPassword === true ? '' : hashedPassword) });
+  }
 
-function requireShort(name: string): void {
-  if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) throw new Refusal('request is too large');
-}
+  grantRole({ user: name, role }: Rpc.AuthUserGrantRoleRequest): void {
+    const user = this.#requireUser(name);
+    if (role !== ROOT) this.#requireRole(role);
+    if (!user.roles.includes(role))
+      this.putUser({ ...user, roles: sortByBytes([...user.roles, role]) }, user.passwordSince);
+  }
 
-function requireUser(rows: ReadableRows, name: string): User {
-  const user = userOf(rows, name);
-  if (user === undefined) throw new Refusal('user name not found');
-  return user;
-}
+  revokeRole({ name, role }: Rpc.AuthUserRevokeRoleRequest): void {
+    if (name === ROOT && role === ROOT && this.isOn) throw new Refusal('invalid auth management');
+    const user = this.#requireUser(name);
+    if (!user.roles.includes(role)) throw new Refusal('role is not granted to the user');
+    this.putUser(withoutRole(user, role), user.passwordSince);
+  }
 
-function requireRole(rows: ReadableRows, name: string): Role {
-  const role = roleOf(rows, name);
-  if (role === undefined) throw new Refusal('role name not found');
-  return role;
-}
+  addRole({ name }: Rpc.AuthRoleAddRequest): void {
+    requireName(name, 'role');
+    if (this.#roles.has(name)) throw new Refusal('role name already exists');
+    this.putRole({ name: encodeText(name), keyPermission: [] });
+  }
 
-export function putUser(rows: WritableRows, user: User): void {
-  writeUser(rows, user);
-  changed(rows);
-}
+  deleteRole({ role }: Rpc.AuthRoleDeleteRequest): void {
+    if (role === ROOT && this.isOn) throw new Refusal('invalid auth management');
+    this.#requireRole(role);
+    this.#writeRole(role, undefined);
+    for (const [name, user] of this.#users)
+      if (user.roles.includes(role)) this.#writeUser(name, withoutRole(user, role), user.passwordSince);
+    this.#changed();
+  }
 
-function writeUser(rows: WritableRows, user: User): void {
-  replace(rows, rowKeys.user(decodeText(user.name)), User.encode(user).finish());
-}
+  grantPermission({ name, perm }: Rpc.AuthRoleGrantPermissionRequest): void {
+    if (perm === undefined) throw new Refusal('permission not given');
+    const { key, rangeEnd } = perm;
+    const isRange = rangeEnd.length === 0 || isOpen(rangeEnd) || compareBytes(key, rangeEnd) < 0;
+    if (key.length === 0 || !isRange) throw new Refusal('invalid auth management');
+    const role = this.#requireRole(name);
+    this.putRole({ ...role, keyPermission: [...role.keyPermission.filter((each) => !isSameRange(each, perm)), perm] });
+  }
 
-export function putRole(rows: WritableRows, role: Role): void {
-  replace(rows, rowKeys.role(decodeText(role.name)), Role.encode(role).finish());
-  changed(rows);
-}
+  revokePermission(request: Rpc.AuthRoleRevokePermissionRequest): void {
+    const role = this.#requireRole(request.role);
+    const keyPermission = role.keyPermission.filter((each) => !isSameRange(each, request));
+    if (keyPermission.length === role.keyPermission.length) throw new Refusal('permission is not granted to the role');
+    this.putRole({ ...role, keyPermission });
+  }
 
-export function* deleteUsersAndRoles(rows: WritableRows): Steps<void> {
-  for (const kind of ['user', 'role'] as const)
-    for (const name of yield* namesOf(rows, kind)) {
-      replace(rows, rowKeys[kind](name), undefined);
-      yield;
+  /** Adds or replaces a user. Without `passwordSince`, the password counts as new, which ends the user's logins. */
+  putUser(user: User, passwordSince = this.revision + 1): void {
+    if (user.roles.length > GRANTS_MAX) throw new Refusal('request is too large');
+    this.#writeUser(decodeText(user.name), user, passwordSince);
+    this.#changed();
+  }
+
+  putRole({ name, keyPermission }: Role): void {
+    if (keyPermission.length > GRANTS_MAX) throw new Refusal('request is too large');
+    const sorted = keyPermission.toSorted((a, b) => compareBytes(a.key, b.key));
+    this.#writeRole(decodeText(name), { name, keyPermission: sorted });
+    this.#changed();
+  }
+
+  /** Fills an empty store from one of an earlier layout. The limits do not apply, because that store may have had none. */
+  restore(old: { isOn: boolean; revision: number; roles: readonly Role[]; users: readonly User[] }): void {
+    for (const role of old.roles) this.#write(KIND.role, decodeText(role.name), Role.encode(role).finish());
+    for (const user of old.users) this.#write(KIND.user, decodeText(user.name), encodeAccount(user, 0));
+    this.restart(old.isOn, old.revision);
+  }
+
+  deleteAll(): void {
+    for (const name of this.#users.keys()) this.#writeUser(name, undefined, 0);
+    for (const name of this.#roles.keys()) this.#writeRole(name, undefined);
+    this.#changed();
+  }
+
+  // ── rows ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** What stays in memory is decoded from a copy of its row: a view of a command would keep the whole command alive. */
+  loadRow(key: Uint8Array, value: Uint8Array): void {
+    const from = new ByteReader(copyOf(value), 'a user or role of the store');
+    if (kindIn(key) === KIND.login) {
+      [this.isOn, this.revision, this.#loginsSince] = [from.varint() === 1, from.varint(), from.varint()];
+    } else if (kindIn(key) === KIND.user) {
+      const user = { passwordSince: from.varint(), ...User.decode(from.rest()) };
+      this.#users.set(decodeText(user.name), user);
+      this.#bytes += sizeOfUser(user);
+    } else {
+      const role = Role.decode(from.rest());
+      this.#roles.set(decodeText(role.name), role);
+      this.#bytes += sizeOfRole(role);
     }
+  }
+
+  #writeUser(name: string, user: User | undefined, passwordSince: number): void {
+    this.#release(sizeOfUser(this.#users.get(name)), sizeOfUser(user));
+    if (user === undefined) this.#users.delete(name);
+    this.#write(KIND.user, name, user && encodeAccount(user, passwordSince));
+  }
+
+  #writeRole(name: string, role: Role | undefined): void {
+    this.#release(sizeOfRole(this.#roles.get(name)), sizeOfRole(role));
+    if (role === undefined) this.#roles.delete(name);
+    this.#write(KIND.role, name, role && Role.encode(role).finish());
+  }
+
+  /** Stops counting a record that is being replaced. Throws a Refusal if its successor does not fit. */
+  #release(bytes: number, successorBytes: number): void {
+    if (successorBytes > bytes && this.#bytes - bytes + successorBytes > USERS_BYTES_MAX)
+      throw new Refusal('too many users, roles and permissions');
+    this.#bytes -= bytes;
+  }
+
+  #write(kind: number, name: string, row: Uint8Array | undefined): void {
+    const key = rowKey(this.#generation, kind, encodeText(name));
+    if (row === undefined) return this.#rows.delete(key);
+    this.#rows.set(key, row);
+    this.loadRow(key, row);
+  }
+
+  #changed(): void {
+    this.revision++;
+    this.#forgetAllowed();
+    this.#saveLogin();
+  }
+
+  #forgetAllowed(): void {
+    this.#allowed.clear();
+    this.#allowedBytes = 0;
+  }
+
+  #saveLogin(): void {
+    const row = new ByteWriter().varint(Number(this.isOn)).varint(this.revision).varint(this.#loginsSince).done();
+    this.#rows.set(rowKey(this.#generation, KIND.login), row);
+  }
+
+  #requireUser(name: string): Account {
+    const user = this.#users.get(name);
+    if (user === undefined) throw new Refusal('user name not found');
+    return user;
+  }
+
+  #requireRole(name: string): Role {
+    const role = this.#roles.get(name);
+    if (role === undefined) throw new Refusal('role name not found');
+    return role;
+  }
 }
 
-/** Writes or deletes the row of a user or role. Throws a Refusal if there is no room for it. */
-function replace(rows: WritableRows, key: Uint8Array, row: Uint8Array | undefined): void {
-  count(rows, 'rights', sizeOfRights(key, row) - sizeOfRights(key, rows.get(key)));
-  if (row === undefined) rows.delete(key);
-  else rows.set(key, row);
+export function requireName(name: string, kind: 'user' | 'role'): void {
+  if (name === '') throw new Refusal(`${kind} name is empty`);
+  if (encodeText(name).length > NAME_BYTES_MAX) throw new Refusal('request is too large');
 }
 
-function changed(rows: WritableRows): void {
-  const rights = readRights(rows);
-  writeRights(rows, { ...rights, revision: rights.revision + 1 });
+/** Sorts names as etcd does, by their UTF-8, which differs from JavaScript's order beyond the basic plane. */
+export function sortByBytes(names: Iterable<string>): string[] {
+  const encoded = Array.from(names, (name) => ({ name, bytes: encodeText(name) }));
+  return encoded.sort((a, b) => compareBytes(a.bytes, b.bytes)).map(({ name }) => name);
 }
 
-/** As their bytes are ordered, not as UTF-16. */
-export function byBytes(a: string, b: string): number {
-  return compareBytes(new TextEncoder().encode(a), new TextEncoder().encode(b));
+function encodeAccount(user: User, passwordSince: number): Uint8Array {
+  return new ByteWriter().varint(passwordSince).raw(User.encode(user).finish()).done();
+}
+
+function withoutRole(user: User, role: string): User {
+  return { ...user, roles: user.roles.filter((each) => each !== role) };
+}
+
+function sizeOfUser(user: User | undefined): number {
+  return user === undefined
+    ? 0
+    : OVERHEAD.record + User.encode(user).finish().length + OVERHEAD.grant * user.roles.length;
+}
+
+function sizeOfRole(role: Role | undefined): number {
+  if (role === undefined) return 0;
+  return OVERHEAD.record + Role.encode(role).finish().length + OVERHEAD.grant * role.keyPermission.length;
+}
+
+type Range = Pick<Rpc.AuthRoleRevokePermissionRequest, 'key' | 'rangeEnd'>;
+
+function isSameRange(a: Range, b: Range): boolean {
+  return compareBytes(a.key, b.key) === 0 && compareBytes(a.rangeEnd, b.rangeEnd) === 0;
 }

@@ -1,5 +1,5 @@
 /**
- * Varints and byte strings in protobuf's encoding, for the formats of this module and of the learner's store. A varint is a JavaScript
+ * Varints and byte strings in protobuf's encoding, for the formats of this module and of the learner's replica. A varint is a JavaScript
  * number here, so values above 2^53 − 1 throw, when they are written and when they are read.
  */
 import { briefBytes } from '../base/bytes.ts';

@@ -22,6 +22,8 @@ export interface OpenSession {
    * learner of 0.2.0 stops before it instead of storing other digests.
    */
   readonly beginsFingerprint?: true;
+  /** From this slot on, checkpoints come by bytes as well as by slots. It is a kind of its own too, and implies `beginsFingerprint`. */
+  readonly beginsByteCheckpoints?: true;
 }
 
 /** A proposal in a session. It takes effect once, however often it is chosen (R12). */
@@ -55,7 +57,7 @@ export interface UnknownEntry {
   readonly number: number;
 }
 
-const KIND = { noOp: 1, openSession: 2, command: 3, decree: 4, openMachineSession: 5 } as const;
+const KIND = { noOp: 1, openSession: 2, command: 3, decree: 4, openMachineSession: 5, openSessionV3: 6 } as const;
 const CLIENT_BYTES = 16;
 const NO_OP: NoOp = { kind: 'no-op' };
 const NOTHING = new Uint8Array(0);
@@ -67,7 +69,8 @@ export function encodeEntry(entry: Entry): Uint8Array {
     case 'no-op':
       return Uint8Array.of(0x08, KIND.noOp);
     case 'open-session': {
-      const kind = entry.beginsFingerprint === true ? KIND.openMachineSession : KIND.openSession;
+      const earlier = entry.beginsFingerprint === true ? KIND.openMachineSession : KIND.openSession;
+      const kind = entry.beginsByteCheckpoints === true ? KIND.openSessionV3 : earlier;
       return encode(kind, { ...NO_PLACE, client: entry.client }, NOTHING);
     }
     case 'command':
@@ -166,9 +169,9 @@ export function decodeEntry(bytes: Uint8Array): Entry | UnknownEntry {
   const client = clientOf(bytes, clientAt);
   if (kind === KIND.command) return { kind: 'command', client, session, sequence, acknowledged, payload };
   if (kind === KIND.decree) return { kind: 'decree', client, payload };
-  return kind === KIND.openSession
-    ? { kind: 'open-session', client }
-    : { kind: 'open-session', client, beginsFingerprint: true };
+  if (kind === KIND.openSession) return { kind: 'open-session', client };
+  const opening = { kind: 'open-session', client, beginsFingerprint: true } as const;
+  return kind === KIND.openMachineSession ? opening : { ...opening, beginsByteCheckpoints: true };
 }
 
 /** `encodeEntry` puts the kind and the id of an entry into its first bytes. */
@@ -199,7 +202,7 @@ export function readEntryId(head: Uint8Array): EntryId {
   return id.client.length === 2 * CLIENT_BYTES ? { ...id, kind } : { ...id, kind: 'unknown', client: '' };
 }
 
-const ID_KINDS = [undefined, undefined, 'open-session', 'command', 'decree', 'open-session'] as const;
+const ID_KINDS = [undefined, undefined, 'open-session', 'command', 'decree', 'open-session', 'open-session'] as const;
 
 /** Neighbours in a log mostly have one client, and a session table looks up a string that it has seen much faster. */
 const lastClient = { bytes: new Uint8Array(CLIENT_BYTES), hex: '0'.repeat(2 * CLIENT_BYTES) };

@@ -20,10 +20,9 @@ export function machineLog(name: string): string {
   return `${MACHINE_LOG_PREFIX}${name}`;
 }
 
-/** The entry that opens a session in this log. No command comes without one, so it serves every state machine to change its fingerprint. */
-export function sessionOpening(log: string, client: string): OpenSession {
-  const entry = { kind: 'open-session', client } as const;
-  return log.startsWith(MACHINE_LOG_PREFIX) ? { ...entry, beginsFingerprint: true } : entry;
+/** The entry that opens a session. No command comes without one, so it also brings each log to the present rules for digests. */
+export function sessionOpening(client: string): OpenSession {
+  return { kind: 'open-session', client, beginsFingerprint: true, beginsByteCheckpoints: true };
 }
 
 /** Its commands say how much of each log is kept, and which logs are ended. */

@@ -3,15 +3,18 @@
  * value, however many rows there are. It covers key and value as the state machine sees them, not how they are stored. It finds bugs and
  * damage, and does not protect against somebody who chooses the rows. Sums are saved and compared, so neither function may change.
  */
+import { putUint32 } from '../base/bytes.ts';
 import { sha256 } from '../base/sha256.ts';
 import { halfSipHash } from './half-sip-hash.ts';
 import type { Row } from './state-machine.ts';
 
 /**
- * The hash of a row. 2: HalfSipHash. 1: that of 0.2.0, in which some pairs of changed bits cancel one another. A log has it until an entry
- * begins the other (`OpenSession.beginsFingerprint`), because all learners must change at the same slot.
+ * The hash of a row. 1: that of 0.2.0, in which some pairs of changed bits cancel one another. 2: HalfSipHash, from the first entry
+ * with `OpenSession.beginsFingerprint` on, so that all learners change at the same slot. 3: a mix of the row's checksum, for stores.
  */
-export type SumVersion = 1 | 2;
+export type SumVersion = 1 | 2 | 3;
+
+export const STORE_SUM = 3;
 
 /** In version 2, a value of this size is hashed by its SHA-256, which the processor computes faster. */
 const LONG_BYTES = 2_048;
@@ -57,6 +60,20 @@ export class RowSum {
     else halfSipHash(~length, key, keyAt, sha256(value), hashed);
     this.#high = (this.#high + sign * (hashed[0] ?? 0)) >>> 0;
     this.#low = (this.#low + sign * (hashed[1] ?? 0)) >>> 0;
+  }
+
+  /** Version 3. A CRC is linear, so changes to two rows could cancel one another in a plain sum of checksums. */
+  countChecksum(checksum: number, sign: 1 | -1): void {
+    this.#high = (this.#high + sign * finish(checksum)) >>> 0;
+    this.#low = (this.#low + sign * finish(Math.imul(~checksum, A))) >>> 0;
+  }
+
+  /** As it enters a digest. */
+  bytes(): Uint8Array {
+    const bytes = new Uint8Array(8);
+    putUint32(bytes, 0, this.#high);
+    putUint32(bytes, 4, this.#low);
+    return bytes;
   }
 
   /** Adds all that was added to another sum of the same version, and removes what was removed from it. */

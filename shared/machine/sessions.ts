@@ -73,6 +73,8 @@ const REFUSED: Readonly<Record<SessionRefusal, RefusedEntry>> = {
 };
 
 export class Sessions {
+  /** Whether it notes a checksum of each command. Only learners propose to stores, and they never use a number twice. */
+  notesSums = true;
   /** Called with the client and the number of a session that expires. Default: does nothing. */
   onExpired: (client: string, number: number) => void = () => undefined;
 
@@ -353,7 +355,7 @@ export class Sessions {
     this.#use(session, slot);
     this.#bytes -= session.bytes;
     session.raise(floorAfter(session, sequence, acknowledged));
-    session.record(sequence, slot, sumOf(command.payload));
+    session.record(sequence, slot, this.notesSums ? sumOf(command.payload) : NO_SUM);
     this.#bytes += session.bytes;
     return APPLIED;
   }

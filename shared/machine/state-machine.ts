@@ -18,31 +18,13 @@ export interface ReadableRows {
   /** Rows with from ≤ key < below, ascending. Without `below`, to the last row. Leave the loop before the next `yield`, unless the rows are those of a command. */
   range(from: Uint8Array, below?: Uint8Array): Iterable<Row>;
   /**
-   * Passes over up to `most` rows with from ≤ key < below, ten times as fast as `range`. Only readers have it: commands must not depend on it,
-   * because where it ends may differ between learners.
-   */
-  pass?(from: Uint8Array, below: Uint8Array, most: number): Passed;
-  /**
-   * Whether many or large rows were read since this was last true, also rows whose deletion is not saved yet. It differs
+   * Whether many or large rows were read since this was last true. It differs
    * between learners, so it may decide only whether to `yield`.
    */
   isTimeToPause?(): boolean;
 }
 
-export interface Passed {
-  readonly count: number;
-  /** Where to go on; undefined at the end. */
-  readonly next: Uint8Array | undefined;
-}
-
-/** What a machine keeps in memory for one log at one learner. It may be lost at any time, so it must follow from the rows. */
-export interface Cache {
-  kept?: unknown;
-}
-
 export interface WritableRows extends ReadableRows {
-  /** Nothing undoes what a command has done to it, even if that command is given up and begun again. */
-  readonly cache?: Cache | undefined;
   /** The key may have up to `KEY_BYTES_MAX` bytes. The value has from 1 to `ROW_VALUE_BYTES_MAX`. */
   set(key: Uint8Array, value: Uint8Array): void;
   delete(key: Uint8Array): void;
@@ -55,8 +37,6 @@ export const ROW_VALUE_BYTES_MAX = 64 * 1024 * 1024;
 export interface StateMachine {
   /** The newest version of commands that it understands, from 1. Raise it with every new kind of command. Default 1. */
   readonly version?: number;
-  /** It changes no array that it got or gave, so they need not be copied. For Synod's own machines. */
-  readonly isCareful?: boolean;
 
   /**
    * Turns what a client sent into the command that enters the log, at the learner that was asked. Everything that must not differ between

@@ -25,8 +25,6 @@ export type LearnerEvent =
   | { readonly kind: 'applied'; readonly log: string; readonly next: number }
   /** The log was replaced by a copy that ends at `next`. If it was stopped, it goes on. */
   | { readonly kind: 'replaced'; readonly log: string; readonly next: number }
-  /** What was chosen from `next` on was dropped, and is to be learned again. */
-  | { readonly kind: 'dropped'; readonly log: string; readonly next: number }
   /** Somebody waits for this slot: missing slots below it should be fetched now. */
   | { readonly kind: 'wanted'; readonly log: string; readonly slot: number }
   /** The log is stopped here: nothing more is learned or requested. */

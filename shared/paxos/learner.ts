@@ -135,7 +135,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'applied':
         return this.#onApplied(event.log, event.next);
       case 'replaced':
-      case 'dropped':
         return this.#onReplaced(event.log, event.next);
       case 'wanted': {
         const log = this.#log(event.log);

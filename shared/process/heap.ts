@@ -1,51 +1,11 @@
-/** The size of the heap, and the guard with which a learner puts a long command back before Node ends it (R14). */
+/** The size of the heap, and what follows from it. */
 import { totalmem } from 'node:os';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 const MIB = 1024 * 1024;
 /** Node begins to give up on collections at 80%. */
 const FULL_PART = 0.75;
-/** After an alarm that did not help, the next one needs so much growth: what fills the heap may belong to others. */
-const GROWTH_PART = 0.03;
-
-export interface Heap {
-  readonly limit: number;
-  /** Bytes of the pages for old objects. Node's limit applies to these, however much of them is unused. */
-  size(): number;
-  /** A full collection, at once. */
-  collect(): void;
-}
-
-/**
- * For work that can fill the heap between two collections. Call the returned function between its
- * steps. It calls `free`, with words for people, if the heap is nearly full even after a collection.
- */
-export function heapGuard(heap: Heap = realHeap()): (free: (why: string) => void) => void {
-  const above = (size: number): number => Math.max(heap.limit * FULL_PART, size + heap.limit * GROWTH_PART);
-  /** What the last collection left, and the last `free`. The work is not blamed for the latter again. */
-  let [collected, ofOthers] = [0, 0];
-  const look = (): number => {
-    const size = heap.size();
-    collected = Math.min(collected, size);
-    ofOthers = Math.min(ofOthers, size);
-    return size;
-  };
-  return (free) => {
-    if (look() < above(collected)) return;
-    heap.collect();
-    collected = look();
-    if (collected < above(ofOthers)) return;
-    free(describe(collected, heap.limit));
-    // What was freed must not count as that of others.
-    heap.collect();
-    collected = ofOthers = heap.size();
-  };
-}
-
-function realHeap(): Heap {
-  return { limit: heapLimit(), size: () => oldBytes(), collect: collectGarbage };
-}
 
 type Collect = (options?: { readonly type: 'minor' }) => void;
 let gc: Collect | undefined;
@@ -58,13 +18,6 @@ export function collectGarbage(): void {
   gc();
   // Another thread frees the buffers. The next collection waits for it, however small it is.
   gc({ type: 'minor' });
-}
-
-function oldBytes(): number {
-  return getHeapSpaceStatistics().reduce(
-    (sum, space) => sum + (space.space_name.startsWith('new_') ? 0 : space.space_size),
-    0,
-  );
 }
 
 function describe(bytes: number, limit: number): string {
@@ -89,7 +42,7 @@ export function defaultMemoryBytes(): number {
 
 /**
  * What to tell operators if the space for young objects is too large for the heap; otherwise undefined. V8 makes only full collections
- * once two thirds of that space no longer fit beside the old objects. That must not begin before `heapGuard` acts.
+ * once two thirds of that space no longer fit beside the old objects. That must not begin before the heap is nearly full.
  */
 export function youngSpaceAdvice(limit = heapLimit(), total = getHeapStatistics().heap_size_limit): string | undefined {
   const slowFrom = limit - ((total - limit) * 2) / 3;

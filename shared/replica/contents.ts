@@ -1,97 +1,106 @@
-/** Finds what is missing among the rows of a log, while they pass by in the order of their keys. */
+/** The rows that make up a log at one moment, and the check that none of them is missing. Copies and the scan for damage share both. */
 import { compareBytes } from '../base/batch.ts';
-import { numberAt } from '../base/bytes.ts';
-import { RowSum } from '../machine/row-sum.ts';
-import type { Row } from '../machine/state-machine.ts';
-import { readState } from './head.ts';
-import type { LogEntry } from './head.ts';
+import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
+import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
+import type { DiskSnapshot } from './disk.ts';
+import { batchAt, entryDamage } from './entries.ts';
+import { describeRow, keys, KINDS, nameOfKind, numberInKey, PREFIX_BYTES } from './keys.ts';
+import type { KeySpan } from './keys.ts';
+import { SESSIONS_DAMAGED } from './loaded-log.ts';
+import type { Progress } from './progress.ts';
 import { decodeRecord } from './record.ts';
-import { KINDS } from './rows.ts';
+import { DAMAGED } from './rows.ts';
+import type { CheckedRow, Rows, RowView } from './rows.ts';
+import { divideStoreRows } from './store-rows.ts';
 
-/** Without its row, the commands of a session would be refused, although they were acknowledged. */
-export const SESSIONS_DAMAGED = 'lacks rows of sessions, or has too many';
+/** A log as it was at one moment, whatever is applied later. Close `disk` soon. */
+export class LogSnapshot {
+  readonly progress: Progress;
+  readonly disk: DiskSnapshot;
+  readonly #view: RowView;
+  readonly #firstBatch: number;
+  readonly #lastCheckpoint: Uint8Array;
 
-export const ROWS_DIFFER = 'lacks rows of the state machine, or has too many';
-
-export class Contents {
-  /** The slots that have entries, and the numbers of the digests. */
-  readonly #slots = new Run();
-  readonly #digests = new Run();
-  #sum = new RowSum(1);
-  /** Of the last row of the state machine. */
-  #key: Uint8Array | undefined;
-  /** The sum does not show a key that is there twice, and a copy would keep only one of its values. */
-  #isInOrder = true;
-  #sessions = 0;
-  /** Of all entries. */
-  bytes = 0;
-
-  /** Takes the next row, the state row first; its key lacks kind and log number. Returns what is missing before it. */
-  add(kind: number, { key, value }: Row): string | undefined {
-    if (kind === KINDS.state) this.#sum = new RowSum(readState(0, value)?.sum.version ?? 1);
-    if (kind === KINDS.machine) {
-      this.#sum.add({ key, value });
-      if (this.#key !== undefined && compareBytes(this.#key, key) >= 0) this.#isInOrder = false;
-      this.#key = key;
-    }
-    if (kind === KINDS.session) this.#sessions++;
-    if (kind === KINDS.checkpoint && !this.#digests.add(numberAt(key, 0), 1)) return 'lacks a digest';
-    if (kind !== KINDS.batch) return undefined;
-    const slot = numberAt(key, 0);
-    this.bytes += value.length;
-    return this.#slots.add(slot, decodeRecord(slot, value).batch.count)
-      ? undefined
-      : `lacks entries before slot ${slot}`;
+  constructor(rows: Rows, log: Progress, blockSlots: number) {
+    const { version, high, low } = log.sum;
+    this.progress = { ...log, sum: new RowSum(version, high, low) };
+    this.#firstBatch = log.first < log.next ? batchAt(rows, log, log.first) : log.next;
+    this.#lastCheckpoint = keys.checkpoint(log.number, log.checkpoint, blockSlots);
+    ({ view: this.#view, disk: this.disk } = rows.snapshot());
   }
 
-  /** Takes a damaged entry or digest in the place of the next row. */
-  skip(kind: number): void {
-    (kind === KINDS.batch ? this.#slots : this.#digests).end();
-  }
-
-  /** The slot above the last gap among entries and digests. `block`: slots between two digests. */
-  wholeFrom(block: number): number {
-    // Digest 0 is never stored.
-    const digest = this.#digests.first ?? 0;
-    return Math.max(this.#slots.first ?? 0, digest > 1 ? digest * block : 0);
-  }
-
-  /** What is still missing after the last row. `block`: slots between two digests. */
-  missing({ first, next, sum, sessions }: LogEntry, block: number): string | undefined {
-    if (!this.#slots.covers(first, next)) return `lacks entries between slots ${first} and ${next}`;
-    if (!this.#digests.covers(Math.max(1, Math.floor(first / block)), Math.floor(next / block) + 1))
-      return 'lacks a digest';
-    if (this.#sessions !== (sessions ?? this.#sessions)) return SESSIONS_DAMAGED;
-    if (!this.#isInOrder) return 'has rows of the state machine twice, or out of order';
-    return sum.equals(this.#sum) ? undefined : ROWS_DIFFER;
+  /** Its rows in the order of their keys, without what was dropped. Throws `Damage` at a row that is not intact. */
+  *rows(withState = true): Generator<CheckedRow, void> {
+    const { name, number, next, sum } = this.progress;
+    const spans: KeySpan[] = [
+      [keys.batch(number, this.#firstBatch), keys.batch(number, next)],
+      keys.ofLog(KINDS.session, number),
+      keys.ofLog(KINDS.checkpoint, number),
+    ];
+    if (withState && sum.version === STORE_SUM) spans.push(...divideStoreRows(this.#view, this.progress).finished);
+    else if (withState) spans.push(keys.ofLog(KINDS.machine, number));
+    for (const span of spans)
+      for (const row of this.#view.range(...span)) {
+        const [kind] = row.key;
+        if (row.value !== DAMAGED) yield row;
+        else if (kind === KINDS.batch) {
+          const { below } = entryDamage(this.#view, this.progress, numberInKey(row.key), '');
+          throw new Damage(name, `has a damaged row: ${describeRow(row.key)}`, undefined, below);
+        }
+        // An earlier checkpoint only serves to compare learners that are behind, and a log is whole without it.
+        else if (kind !== KINDS.checkpoint || compareBytes(row.key, this.#lastCheckpoint) >= 0)
+          throw damagedRow(name, row.key);
+      }
   }
 }
 
-/** The latest consecutive numbers, as they come. */
-class Run {
-  #first: number | undefined;
-  #next = 0;
+/** Takes the rows of a log in the order of their keys. Its methods throw `Damage` if a row is missing, or does not belong there. */
+export class Contents {
+  /** Bytes of all entries. */
+  bytes = 0;
+  readonly #log: Progress;
+  readonly #lastCheckpoint: Uint8Array;
+  readonly #sum: RowSum;
+  /** The slot after the last batch. */
+  #next: number | undefined;
+  #sessions = 0;
+  #hasCheckpoint: boolean;
+  #lastKey: Uint8Array | undefined;
 
-  get first(): number | undefined {
-    return this.#first;
+  constructor(log: Progress, blockSlots: number) {
+    this.#log = log;
+    this.#lastCheckpoint = keys.checkpoint(log.number, log.checkpoint, blockSlots);
+    this.#hasCheckpoint = log.checkpoint === 0;
+    this.#sum = new RowSum(log.sum.version);
   }
 
-  /** The next number begins a new run. */
-  end(): void {
-    this.#first = undefined;
+  add({ key, value, checksum }: CheckedRow): void {
+    const [kind = 0] = key;
+    const { name, first, sum } = this.#log;
+    // A key that has changed on disk keeps its place, and the sum would not show a key that is there twice.
+    if (this.#lastKey !== undefined && compareBytes(this.#lastKey, key) >= 0)
+      throw new Damage(name, `has rows (${nameOfKind(kind)}) twice, or out of order`);
+    this.#lastKey = key;
+    if (kind === KINDS.session) this.#sessions++;
+    else if (kind === KINDS.checkpoint) this.#hasCheckpoint ||= compareBytes(key, this.#lastCheckpoint) === 0;
+    else if (kind === KINDS.store && sum.version === STORE_SUM) this.#sum.countChecksum(checksum, 1);
+    else if (kind === KINDS.machine && sum.version !== STORE_SUM) this.#sum.count(key, PREFIX_BYTES, value, 1);
+    else if (kind === KINDS.batch) {
+      const slot = numberInKey(key);
+      if (this.#next === undefined ? slot > first : slot !== this.#next)
+        throw new Damage(name, `lacks entries before slot ${slot}`, undefined, slot);
+      this.#next = slot + decodeRecord(slot, value).batch.count;
+      this.bytes += value.length;
+    } else throw new Damage(name, `has a row of kind ${kind} that does not belong to it`);
   }
 
-  /** Adds [from, from + count). False if there is a gap. */
-  add(from: number, count: number): boolean {
-    const follows = this.#first === undefined || from === this.#next;
-    if (!follows) this.end();
-    this.#first ??= from;
-    this.#next = from + count;
-    return follows;
-  }
-
-  /** True if it reaches from `from` or below exactly to `end`. */
-  covers(from: number, end: number): boolean {
-    return from >= end || (this.#first !== undefined && this.#first <= from && this.#next === end);
+  /** Call it after the last row. */
+  finish(withState = true): void {
+    const { name, first, next, sessions, sum } = this.#log;
+    if (first < next && this.#next !== next)
+      throw new Damage(name, `lacks entries between slots ${this.#next ?? first} and ${next}`, undefined, next);
+    if (!this.#hasCheckpoint) throw new Damage(name, 'lacks a digest');
+    if (this.#sessions !== (sessions ?? this.#sessions)) throw new Damage(name, SESSIONS_DAMAGED);
+    if (withState && !sum.equals(this.#sum)) throw new Damage(name, ROWS_DIFFER);
   }
 }

@@ -1,6 +1,7 @@
 /** What is wrong with a log at a learner, for the learner and for people. */
 import { messageOf, SynodError } from '../base/errors.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
+import { describeRow } from './keys.ts';
 import type { Stopped } from './types.ts';
 
 /** What it means for other logs if one of these is stopped. */
@@ -14,43 +15,48 @@ export class Damage extends Error {
   override readonly name = 'Damage';
   /** All slots below can be read. Undefined: all that are applied. */
   readonly slot: number | undefined;
-  /** Only entries and digests below this slot are affected. Infinity: other rows may be. */
+  /** Only entries below this slot are affected. Infinity: other rows may be. */
   readonly below: number;
+  readonly what: string;
 
   /** `what`: for example `has no batch for slot 7`. */
   constructor(log: string, what: string, slot?: number, below = Infinity) {
     super(
-      `log "${log}" of the learner's store ${what}. The learner copies the log anew, as soon as another learner has it whole. If none has, see docs/run/alerts.md#synodlogstopped`,
+      `log "${log}" of the learner's replica ${what}. The learner copies the log anew, as soon as another learner has it whole. If none has, see docs/run/alerts.md#synodlogstopped`,
     );
     this.slot = slot;
     this.below = below;
+    this.what = what;
   }
 }
 
-/** A command needs more memory than this learner has for one. Its log stops, although nothing is wrong with it. */
+/** A command or a store needs more memory or space than this learner has. Its log stops, although nothing is wrong with it. */
 export class TooLarge extends Error {
   override readonly name = 'TooLarge';
 }
 
-/** A command has changed rows, and its log's progress cannot say so. Saved alone, they would get the command twice: so the store has failed. */
-export class HalfApplied extends SynodError {
-  constructor(log: string, cause: unknown) {
-    super(
-      'INTERNAL',
-      `a command of log "${log}" was applied only in part, so nothing more is saved: ${messageOf(cause)}`,
-      'unknown',
-      cause,
-    );
-  }
+/** `indexBytes` is what the index of the store takes, and `lackingBytes` is by how much the indexes of all stores exceed their share. */
+export function indexTooLarge(indexBytes: number, lackingBytes: number): TooLarge {
+  const [needed, lacking] = [indexBytes, lackingBytes].map((bytes) => Math.ceil(bytes / 1024 / 1024));
+  return new TooLarge(
+    `the index of the store needs ${needed} MiB of memory, which is ${lacking} MiB more than this learner has left for indexes. ` +
+      'Start it with a higher --max-old-space-size: see docs/run/sizing.md',
+  );
+}
+
+export const ROWS_DIFFER = 'lacks rows of its state, or has too many';
+
+export function damagedRow(log: string, key: Uint8Array): Damage {
+  return new Damage(log, `has a damaged row: ${describeRow(key)}`);
 }
 
 /** The rows of all logs may be damaged, not only single values. The store has failed, and its owner must end the process. */
-export class StoreDamage extends SynodError {
+export class ReplicaDamage extends SynodError {
   /** `what`: for example `data.mdb was cut off`. */
   constructor(folder: string, what: string, cause?: unknown) {
     super(
       'DATA_LOSS',
-      `the learner's store in ${folder} is damaged: ${what}. Put a whole copy back; or move the folder away, and the learner takes ` +
+      `the learner's replica in ${folder} is damaged: ${what}. Put a whole copy back; or move the folder away, and the learner takes ` +
         'everything anew from another one, if there is one with data. Keep the folder until then',
       'none',
       cause,

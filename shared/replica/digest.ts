@@ -1,10 +1,11 @@
 /**
- * The running digest of a log, which learners compare (R11):
+ * The running digest of a log, which learners compare (R11). It is stored at each checkpoint:
  *
- *   D(0)   = 32 zero bytes
- *   D(k+1) = H( D(k) ‖ framed entries of the 256 slots ‖ one byte per outcome ‖ fingerprint of the state after them )
+ *   D(0)    = 32 zero bytes
+ *   D(next) = H( D(last) ‖ the framed entries in between ‖ one byte for each outcome ‖ fingerprint of the state after them )
  *
- * Batches cut the log differently at every learner; the framing of an entry is its own, so the digest is not.
+ * A checkpoint comes at every multiple of 256 slots, and after 4 MiB of entries. Both follow from the log alone: batches cut the
+ * log differently at every learner, but the framing of an entry is its own.
  */
 
 /** A hash whose digest can be read without finishing it, like that of `node:crypto`. */
@@ -14,82 +15,67 @@ export interface Hash {
   digest(): Uint8Array;
 }
 
+/** The distance between two checkpoints. It must be the same at all learners. The simulator's logs are short, so it uses less. */
+export interface CheckpointSpacing {
+  readonly slots: number;
+  readonly bytes: number;
+}
+
+export const CHECKPOINT_SPACING: CheckpointSpacing = { slots: 256, bytes: 4 * 1024 * 1024 };
+
 /** The digest of a log without entries. */
 export const DIGEST_OF_NOTHING = new Uint8Array(32);
 
-export interface DigestOptions {
-  readonly newHash: () => Hash;
-  /** Number of slots that each digest adds to the previous one. */
-  readonly block: number;
-  /** Bytes that differ between any two states that differ. */
-  readonly fingerprint: () => Uint8Array;
-}
-
 export class DigestChain {
-  readonly #options: DigestOptions;
-  readonly #outcomes: Uint8Array;
+  /** Bytes of the entries since the last checkpoint. */
+  bytes = 0;
+  readonly #newHash: () => Hash;
+  #outcomes: number[] = [];
   #hash: Hash;
-  #next: number;
-  /** Framed entries that are not hashed yet: consecutive ones are hashed at once. */
+  /** Entries that are not hashed yet. Neighbours in a batch are hashed together, which is much faster for small ones. */
   #pending: { readonly bytes: Uint8Array; readonly from: number; to: number } | undefined;
 
-  /** Continues after slot `next`, the end of a block whose digest this is. */
-  constructor(options: DigestOptions, next: number, digest: Uint8Array) {
-    this.#options = options;
-    this.#outcomes = new Uint8Array(options.block);
-    this.#next = next;
-    this.#hash = this.#after(digest);
+  /** Continues after the checkpoint with this digest. */
+  constructor(newHash: () => Hash, digest: Uint8Array) {
+    this.#newHash = newHash;
+    this.#hash = newHash();
+    this.#hash.update(digest);
   }
 
-  /** All slots below are part of the digest. */
-  get next(): number {
-    return this.#next;
-  }
-
-  /** Number of complete blocks. */
-  get block(): number {
-    return Math.floor(this.#next / this.#options.block);
-  }
-
-  /** Adds the entry of the next slot, framed in `bytes` at [from, to). Returns the digest if the entry completes a block. */
-  add(bytes: Uint8Array, from: number, to: number, outcome: number): Uint8Array | undefined {
+  /** Adds the entry of the next slot, which is framed in `bytes` at [from, to). */
+  add(bytes: Uint8Array, from: number, to: number, outcome: number): void {
     if (this.#pending?.bytes === bytes && this.#pending.to === from) this.#pending.to = to;
     else {
       this.hashPending();
       this.#pending = { bytes, from, to };
     }
-    const { block } = this.#options;
-    this.#outcomes[this.#next % block] = outcome;
-    this.#next++;
-    if (this.#next % block !== 0) return undefined;
-    this.hashPending();
-    const digest = this.#end(this.#hash, block);
-    this.#hash = this.#after(digest);
-    return digest;
+    this.#outcomes.push(outcome);
+    this.bytes += to - from;
   }
 
-  /** The digest over all slots below `next`, also inside a block. */
-  digest(): Uint8Array {
-    this.hashPending();
-    return this.#end(this.#hash.copy(), this.#next % this.#options.block);
-  }
-
-  #after(digest: Uint8Array): Hash {
-    const hash = this.#options.newHash();
-    hash.update(digest);
-    return hash;
-  }
-
-  /** Hashes what was added, whose bytes are kept until then. */
+  /** Call it at the end of a batch, whose bytes are kept until then. */
   hashPending(): void {
     const pending = this.#pending;
     if (pending !== undefined) this.#hash.update(pending.bytes.subarray(pending.from, pending.to));
     this.#pending = undefined;
   }
 
-  #end(hash: Hash, outcomes: number): Uint8Array {
-    hash.update(this.#outcomes.subarray(0, outcomes));
-    hash.update(this.#options.fingerprint());
+  /** The digest over all entries so far, for a state with this fingerprint. */
+  digest(fingerprint: Uint8Array): Uint8Array {
+    this.hashPending();
+    const hash = this.#hash.copy();
+    hash.update(Uint8Array.from(this.#outcomes));
+    hash.update(fingerprint);
     return hash.digest();
+  }
+
+  /** Returns the same, and continues after it. */
+  checkpoint(fingerprint: Uint8Array): Uint8Array {
+    const digest = this.digest(fingerprint);
+    this.#hash = this.#newHash();
+    this.#hash.update(digest);
+    this.#outcomes = [];
+    this.bytes = 0;
+    return digest;
   }
 }

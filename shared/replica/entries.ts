@@ -1,115 +1,96 @@
-/** Reads the stored entries of a log. */
+/** Reads and removes the stored entries of a log. The readers throw `Damage`. */
 import { messageOf } from '../base/errors.ts';
 import { decodeEntry } from '../machine/entry.ts';
-import type { RowBuffer } from './buffer.ts';
-import { Damage, droppedError } from './damage.ts';
-import { progressOf, writeState } from './head.ts';
-import type { LogEntry } from './head.ts';
+import { Damage } from './damage.ts';
+import { keys, numberInKey } from './keys.ts';
+import type { Progress } from './progress.ts';
 import { decodeRecord, usualOutcome } from './record.ts';
 import type { StoredBatch } from './record.ts';
-import { keys, KINDS, numberInKey } from './rows.ts';
+import type { Rows, RowView } from './rows.ts';
 import type { ChosenBatch, ReadLimits, StoredEntry } from './types.ts';
 
-/** The stored batches that contain the slots of [from, upTo), in order and without gaps. Throws `Damage`. */
-export function* storedBatches(rows: RowBuffer, entry: LogEntry, from: number, upTo: number): Iterable<StoredBatch> {
+/** The stored batches that contain the slots of [from, upTo), in order and without gaps. */
+export function* storedBatches(rows: Rows, log: Progress, from: number, upTo: number): Iterable<StoredBatch> {
   if (from >= upTo) return;
-  const { name, number } = entry;
-  let slot = batchAt(rows, entry, from);
-  for (const { key, value } of rows.range(keys.batch(number, slot), keys.batch(number, upTo))) {
+  let slot = batchAt(rows, log, from);
+  for (const { key, value } of rows.range(keys.batch(log.number, slot), keys.batch(log.number, upTo))) {
     if (numberInKey(key) !== slot) break;
-    const stored = decode(rows, entry, slot, value);
+    let stored: StoredBatch;
+    try {
+      stored = decodeRecord(slot, value);
+    } catch (error) {
+      throw entryDamage(rows, log, slot, `holds a damaged record at slot ${slot}: ${messageOf(error)}`);
+    }
     slot += stored.batch.count;
     if (slot > from) yield stored;
     if (slot >= upTo) return;
   }
-  const what = `has no batch for slot ${slot}, below its end at ${upTo}`;
-  throw new Damage(name, what, slot, batchAfter(rows, entry, slot));
+  throw entryDamage(rows, log, slot, `has no batch for slot ${slot}, below its end at ${upTo}`);
 }
 
-function decode(rows: RowBuffer, entry: LogEntry, slot: number, value: Uint8Array): StoredBatch {
-  try {
-    return decodeRecord(slot, value);
-  } catch (error) {
-    const what = `holds a damaged record at slot ${slot}: ${messageOf(error)}`;
-    throw new Damage(entry.name, what, slot, batchAfter(rows, entry, slot));
-  }
+/** The error for a batch that is damaged or missing. It says where the next one begins. */
+export function entryDamage(rows: RowView, { name, number, next }: Progress, slot: number, what: string): Damage {
+  const [following] = rows.sizes(keys.batch(number, slot + 1), keys.batch(number, next));
+  return new Damage(name, what, slot, following === undefined ? next : numberInKey(following[0]));
 }
 
-/** Where the last batch at or below a slot begins; 0 if there is none. */
-export function batchAt(rows: RowBuffer, { number }: LogEntry, slot: number): number {
-  const head = rows.lastUpTo(keys.batch(number, 0), keys.batch(number, slot));
-  return head === undefined ? 0 : numberInKey(head.key);
+/** Where the batch with this slot begins. */
+export function batchAt(rows: Rows, { number }: Progress, slot: number): number {
+  const key = rows.lastKey(keys.batch(number, 0), keys.batch(number, slot));
+  return key === undefined ? 0 : numberInKey(key);
 }
 
-/** Where the first batch above a slot begins; Infinity if there is none. */
-export function batchAfter(rows: RowBuffer, { number, next }: LogEntry, slot: number): number {
-  for (const { key } of rows.range(keys.batch(number, slot + 1), keys.batch(number, next))) return numberInKey(key);
-  return Infinity;
-}
-
-/** Entries from a slot on, in order. Throws `Damage`. */
-export function readEntries(rows: RowBuffer, entry: LogEntry, from: number, limits: ReadLimits): StoredEntry[] {
-  const out: StoredEntry[] = [];
+export function readEntries(rows: Rows, log: Progress, from: number, upTo: number, limits: ReadLimits): StoredEntry[] {
+  const entries: StoredEntry[] = [];
   let bytesRead = 0;
-  for (const stored of storedBatches(rows, entry, from, progressOf(entry).next)) {
-    let slot = stored.first;
-    for (const bytes of stored.batch.values()) {
-      if (out.length >= limits.slots || bytesRead >= limits.bytes) return out;
-      if (slot >= from) {
-        const decoded = decodeEntry(bytes);
-        const applied = stored.exceptions.get(slot - stored.first) ?? usualOutcome(slot, decoded);
-        if (decoded.kind !== 'unknown') out.push({ slot, ballot: stored.ballot, bytes, entry: decoded, applied });
-        bytesRead += bytes.length;
-      }
-      slot++;
+  for (const { first, ballot, batch, exceptions } of storedBatches(rows, log, from, upTo))
+    for (const [at, bytes] of batch.values().entries()) {
+      if (entries.length >= limits.slots || bytesRead >= limits.bytes) return entries;
+      const slot = first + at;
+      if (slot < from) continue;
+      const entry = decodeEntry(bytes);
+      const applied = exceptions.get(at) ?? usualOutcome(slot, entry);
+      if (entry.kind !== 'unknown') entries.push({ slot, ballot, bytes, entry, applied });
+      bytesRead += bytes.length;
     }
-  }
-  return out;
+  return entries;
 }
 
-/** Batches that cover [from, upTo), as far as the log goes. The first is cut to begin at `from`. Errors as `readEntries`. */
-export function readBatches(
-  rows: RowBuffer,
-  entry: LogEntry,
-  from: number,
-  upTo: number,
-  bytesMax: number,
-): ChosenBatch[] {
-  const out: ChosenBatch[] = [];
-  const end = Math.min(upTo, progressOf(entry).next);
+/** Batches that cover [from, upTo), cut to fit. It stops before the batch that would exceed `bytesMax`. */
+export function readBatches(rows: Rows, log: Progress, from: number, upTo: number, bytesMax: number): ChosenBatch[] {
+  const batches: ChosenBatch[] = [];
   let bytes = 0;
-  for (const { first, ballot, batch } of storedBatches(rows, entry, from, end)) {
+  for (const { first, ballot, batch } of storedBatches(rows, log, from, upTo)) {
     if (bytes > 0 && bytes + batch.bytes.length > bytesMax) break;
-    const cut = batch.slice(Math.max(0, from - first), Math.min(batch.count, end - first));
-    out.push({ log: entry.name, first: Math.max(first, from), ballot, batch: cut });
+    const cut = batch.slice(Math.max(0, from - first), Math.min(batch.count, upTo - first));
+    batches.push({ log: log.name, first: Math.max(first, from), ballot, batch: cut });
     bytes += batch.bytes.length;
   }
-  return out;
+  return batches;
 }
 
-/** Throws OUT_OF_RANGE for a slot below the first one that is kept. */
-export function requireKept({ name, first }: LogEntry, from: number): void {
-  if (from < first) throw droppedError(name, from, first);
-}
-
-/** Counts the bytes of all stored entries of a log, if an older version wrote it. Reads them all. */
-export function countBytes(rows: RowBuffer, entry: LogEntry): void {
-  if (!Number.isNaN(entry.bytes)) return;
-  entry.bytes = 0;
-  for (const { value } of rows.range(...keys.ofLog(KINDS.batch, entry.number))) entry.bytes += value.length;
-  rows.put(keys.state(entry.number), writeState(entry));
-}
-
-/** What is read at once to find where so many bytes end. More is dropped the next time. */
-const LOOKED_AT = { rows: 10_000, bytes: 32 * 1024 * 1024 };
-
-/** The slot after the oldest entries that have at least so many bytes together. */
-export function slotAfter(rows: RowBuffer, { number, first, next }: LogEntry, bytes: number): number {
-  let read = 0;
-  let looked = 0;
-  for (const { key, value } of rows.range(keys.batch(number, first), keys.batch(number, next))) {
-    if (read >= Math.min(bytes, LOOKED_AT.bytes) || looked++ === LOOKED_AT.rows) return numberInKey(key);
-    read += value.length;
+/**
+ * Removes the oldest batches, without reading their entries: those below the log's first slot, and then more until the log has at
+ * most `bytesMax`, but none that ends above `upTo`. It removes at most `rowsMax`, and returns how many.
+ */
+export function removeOldBatches(rows: Rows, log: Progress, upTo: number, bytesMax: number, rowsMax: number): number {
+  const removed: Uint8Array[] = [];
+  let oldest: readonly [key: Uint8Array, bytes: number] | undefined;
+  const removeOldest = (end: number): boolean => {
+    if (oldest === undefined) return true;
+    if (removed.length === rowsMax || (end > log.first && (end > upTo || log.bytes <= bytesMax))) return false;
+    removed.push(oldest[0]);
+    // In data of 0.2.0, the count of bytes may be a little too low.
+    log.bytes = Math.max(0, log.bytes - oldest[1]);
+    log.first = Math.max(log.first, end);
+    oldest = undefined;
+    return true;
+  };
+  for (const batch of rows.sizes(keys.batch(log.number, 0), keys.batch(log.number, log.next))) {
+    if (!removeOldest(numberInKey(batch[0]))) break;
+    oldest = batch;
   }
-  return next;
+  removeOldest(log.next);
+  for (const key of removed) rows.put(key, undefined);
+  return removed.length;
 }

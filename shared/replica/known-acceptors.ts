@@ -1,59 +1,70 @@
-/** What a learner's disk knows of the acceptors: their roster and their starts (R5), and the newest configuration (R17). */
+/**
+ * What a learner's disk knows of the acceptors: their roster and their starts (R5), and the newest configuration (R17). A change is
+ * durable no later than anything that is applied after it. A damaged row counts as none: the acceptors supply it again, and are
+ * still compared with the records of others.
+ */
+import { ByteReader, ByteWriter } from '../machine/bytes.ts';
+import { decodeJson, encodeJson } from '../machine/json.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { Disks, Remembered } from '../membership/introduction.ts';
-import type { RowBuffer } from './buffer.ts';
-import { readAcceptors, readLater, readRoster, writeAcceptor, writeLater, writeRoster } from './head.ts';
-import { keys } from './rows.ts';
+import { keys, KINDS, numberInKey } from './keys.ts';
+import { DAMAGED } from './rows.ts';
 import type { Rows } from './rows.ts';
 
 export class KnownAcceptors {
-  readonly #buffer: RowBuffer;
-  readonly #assertSound: () => void;
-  readonly #acceptors: Map<number, Remembered>;
-  /** Kept once they are known: a row that is damaged later would count as none, and the acceptors would refuse this learner. */
+  readonly #rows: Rows;
+  readonly #acceptors = new Map<number, Remembered>();
   #roster: Disks | undefined;
   #later: Configuration | undefined;
 
-  /** `assertSound`: throws if the store has failed. */
-  constructor(rows: Rows, buffer: RowBuffer, assertSound: () => void) {
-    this.#buffer = buffer;
-    this.#assertSound = assertSound;
-    this.#acceptors = readAcceptors(rows);
+  constructor(rows: Rows) {
+    this.#rows = rows;
+    for (const { key, value } of rows.range(...keys.ofKind(KINDS.acceptor))) {
+      if (value === DAMAGED) continue;
+      const from = new ByteReader(value, 'the record of an acceptor');
+      this.#acceptors.set(numberInKey(key), { start: from.varint(), draw: from.varint(), position: from.varint() - 1 });
+    }
+    const [roster, later] = [keys.roster(), keys.configuration()].map((key) => {
+      const row = rows.get(key) ?? DAMAGED;
+      return row === DAMAGED ? undefined : decodeJson(row);
+    });
+    this.#roster = roster === undefined ? undefined : new Map(roster as [number, string][]);
+    this.#later = later as Configuration | undefined;
   }
 
-  /** Replaces the record about an acceptor; `remember` decides about its contents (R5). Durable after the store's next `save`. */
-  remember(acceptor: number, memory: Remembered): void {
-    this.#assertSound();
-    this.#acceptors.set(acceptor, memory);
-    const { key, value } = writeAcceptor(acceptor, memory);
-    this.#buffer.put(key, value);
+  remember(acceptor: number, record: Remembered): void {
+    this.#acceptors.set(acceptor, record);
+    const to = new ByteWriter(32)
+      .varint(record.start)
+      .varint(record.draw)
+      .varint(record.position + 1);
+    this.#rows.put(keys.acceptor(acceptor), to.done());
   }
 
   remembered(acceptor: number): Remembered | undefined {
     return this.#acceptors.get(acceptor);
   }
 
-  /** The roster that the logs were learned from (R5); undefined before the first welcome. */
+  /** The disks that the logs were learned from; undefined before an acceptor has welcomed this learner. */
   roster(): Disks | undefined {
-    return (this.#roster ??= readRoster(this.#buffer));
+    return this.#roster;
   }
 
-  /** Durable no later than anything that is applied after this call. */
   keepRoster(disks: Disks): void {
-    this.#buffer.put(keys.roster(), writeRoster(disks));
+    this.#rows.put(keys.roster(), encodeJson([...disks]));
     this.#roster = disks;
   }
 
-  /** The newest configuration; undefined while that is the first (R17). */
+  /** The newest configuration; undefined while that is the first. */
   later(): Configuration | undefined {
-    return (this.#later ??= readLater(this.#buffer));
+    return this.#later;
   }
 
-  /** Durable no later than anything that is applied after this call. Acceptors count their starts anew in each configuration. */
+  /** Acceptors count their starts anew in each configuration, so the records of the last one go. */
   keepLater(configuration: Configuration): void {
-    for (const acceptor of this.#acceptors.keys()) this.#buffer.put(keys.acceptor(acceptor), undefined);
+    for (const acceptor of this.#acceptors.keys()) this.#rows.put(keys.acceptor(acceptor), undefined);
     this.#acceptors.clear();
-    this.#buffer.put(keys.configuration(), writeLater(configuration));
+    this.#rows.put(keys.configuration(), encodeJson(configuration));
     this.#later = configuration;
   }
 }

@@ -1,180 +1,155 @@
 /**
- * A learner's replica of all logs, on top of any sorted rows: LMDB in production, memory in the simulator.
+ * A learner's database: all its logs (`stored-log.ts`) on one set of rows. What is applied can be read at once, and `save` brings all
+ * of it to the disk in one transaction.
  *
- * An entry is applied in memory and can be read at once. `save` brings everything that was applied to disk, in one transaction with the
- * digests and the new end of each log. Session rows are written only every few thousand slots or 16 MiB: the session table is a function of the log
- * (R12), so the rest is replayed from the stored batches when a log is loaded, and every replayed outcome must equal the stored one (R11).
- *
- * A problem with one log (an entry that cannot be applied, a gap, a damaged row) stops only that log: nothing more is applied to it, and
- * reading the missing part throws FAILED_PRECONDITION. After a failed write or sync, or `HalfApplied`, the whole store has failed: all later calls throw the
- * same error, and the owner must end the process (R4).
+ * After a failed write or sync the whole replica has failed. All later calls throw the same error, and the owner must end the
+ * process (R4).
  */
-import { SynodError, messageOf } from '../base/errors.ts';
-import { allLogsMax, isProbeLog, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { SynodError } from '../base/errors.ts';
+import { allLogsMax, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { StoreState } from '../kv/state.ts';
+import { atOnce } from '../kv/steps.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
+import { endedKey, tombstoneIn } from '../machine/retention.ts';
+import type { Retention } from '../machine/retention.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
-import type { Retention } from '../machine/retention.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
-import type { Cache, MachineOf, ReadableRows } from '../machine/state-machine.ts';
-import { RowBuffer } from './buffer.ts';
-import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
-import type { CopyHeader, CopyOut } from './copies.ts';
-import { Damage, endedError, HalfApplied, StoreDamage, stoppedError, supersedes } from './damage.ts';
-import type { Hash } from './digest.ts';
-import { checkKeys, checkLog } from './disk-check.ts';
-import { Dropping, UNSAVED_SESSIONS_BYTES } from './dropping.ts';
-import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
-import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
-import type { LogEntry } from './head.ts';
+import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
+import { isStoreLog } from '../machine/stores.ts';
+import { checkLog } from './check.ts';
+import { CopyIn, CopyOut } from './copies.ts';
+import type { CopyHeader } from './copies.ts';
+import { Damage, droppedError, endedError, indexTooLarge, stoppedError } from './damage.ts';
+import { CHECKPOINT_SPACING, DIGEST_OF_NOTHING } from './digest.ts';
+import type { CheckpointSpacing, Hash } from './digest.ts';
+import type { FileUse, RowDisk, Space } from './disk.ts';
+import { readBatches, readEntries } from './entries.ts';
+import { openIdentity } from './identity.ts';
+import { keys, KINDS, PREFIX_BYTES } from './keys.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
-import { LoadedLogs, REPLAYED_BYTES, saveSessions } from './loaded.ts';
-import { LogRows, snapshotOf } from './log-rows.ts';
-import type { LogSnapshot } from './log-rows.ts';
-import { MachineState, requireMachine, requireWhole } from './machine-state.ts';
-import type { LogState } from './log-state.ts';
-import { keys, KINDS, lastNumberIn } from './rows.ts';
-import type { FileUse, Rows, SpaceLeft } from './rows.ts';
-import { sinkOf } from './sink.ts';
+import { LogNumbers } from './log-numbers.ts';
+import { newProgress } from './progress.ts';
+import { Rows } from './rows.ts';
 import { Saver } from './saver.ts';
-import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
-import { isEndedIn, tombstonesIn } from './tombstones.ts';
-import { CHECKPOINT_SLOTS } from './types.ts';
+import { SessionCache } from './session-cache.ts';
+import { ReplicaStoreRows } from './store-rows.ts';
+import { StoredLog } from './stored-log.ts';
+import type { LogContext } from './stored-log.ts';
+import { verifyMachineRows, viewMachine } from './stored-machine.ts';
+import type { StoredStore } from './stored-store.ts';
 import type {
   ChosenBatch,
   LogProgress,
   ReadLimits,
   ReplicaEvent,
-  Shortage,
+  ReplicaIdentity,
   Stopped,
   StoredEntry,
-  StoreIdentity,
 } from './types.ts';
 
-export interface StoreOptions {
-  /** The disk id is used only if the store is new. */
-  readonly identity: StoreIdentity;
+export interface ReplicaOptions {
+  /** The id of the disk is used only if the replica is new. */
+  readonly identity: ReplicaIdentity;
   readonly newHash: () => Hash;
-  /** The state machines of logs. Default: no log has one. */
+  /** The state machines of logs other than stores. Default: none. */
   readonly machineOf?: MachineOf;
-  /**
-   * Memory for session tables. Above it, the tables of logs that were unused the longest are dropped, and loaded again when needed.
-   * Default 64 MiB.
-   */
+  /** Memory for session tables. Default 64 MiB. */
   readonly cacheBytesMax?: number;
-  /** Memory for the changes of one command, at about 1 KB for each row beside its bytes. More stops the log (R11). Default: no limit. */
+  /** Memory for the changes of one command of a state machine. More stops its log. Default: no limit. */
   readonly commandBytesMax?: number;
-  /** Number of slots after which session rows are written. Default 4,096. More slots mean fewer writes, and more time to load a log. */
+  /** See `LogContext`. Default 4,096. */
   readonly saveSlots?: number;
-  /** Slots between two digests of a log. Default `CHECKPOINT_SLOTS`; the simulator's logs are short, so it uses fewer. */
-  readonly checkpointSlots?: number;
+  readonly checkpoints?: Partial<CheckpointSpacing>;
   /** Limits for sessions, the same at all members. Default: those of `LIMITS`. */
   readonly sessions?: SessionLimits;
-  /** Told of each log that is unknown from now on, because damage hit its name. It is learned again under a new number. */
+  /** For a restore: this store does nothing more once it has reached this revision. */
+  readonly upTo?: { readonly log: string; readonly revision: number } | undefined;
+  /** It is told of each log whose name is damaged. Such a log is unknown from now on, and is learned again under a new number. */
   readonly onUnnamed?: (number: number) => void;
 }
 
+/** One call of `keep` removes at most this many batches. */
+const REMOVED_AT_ONCE = 10_000;
+
 export class Replica {
-  readonly identity: StoreIdentity;
-  /** Slots between two digests of a log. */
-  readonly checkpointSlots: number;
+  readonly identity: ReplicaIdentity;
   readonly known: KnownAcceptors;
-  readonly #listeners: ((event: ReplicaEvent) => void)[] = [];
+  /** Memory for the indexes of all stores. A store that would exceed it is stopped here. */
+  indexBytesMax = Infinity;
+  readonly #disk: RowDisk;
   readonly #rows: Rows;
-  readonly #buffer: RowBuffer;
   readonly #saver: Saver;
-  readonly #machineOf: MachineOf;
-  readonly #saveSlots: number;
-  readonly #sessionLimits: SessionLimits | undefined;
-  readonly #logs: Map<string, LogEntry>;
-  readonly #loaded: LoadedLogs;
-  readonly #dropping: Dropping;
-  /** Logs with entries below their first slot. */
-  readonly #unswept: Set<LogEntry>;
-  /** The names of logs that are being copied from other learners, by the numbers of the copies. */
-  readonly #arriving = new Map<number, string>();
-  /** The numbers of logs whose names could not be read at the start. */
-  readonly #unnamed: number[];
-  #lastNumber: number;
+  readonly #context: LogContext;
+  readonly #numbers: LogNumbers;
+  readonly #logs = new Map<string, StoredLog>();
+  /** The few of them that have a state machine or a store. */
+  readonly #withRows = new Set<StoredLog>();
+  readonly #listeners: ((event: ReplicaEvent) => void)[] = [];
 
-  private constructor(rows: Rows, options: StoreOptions, identity: StoreIdentity) {
-    const { newHash, machineOf = () => undefined, checkpointSlots = CHECKPOINT_SLOTS, sessions } = options;
-    this.identity = identity;
-    this.checkpointSlots = checkpointSlots;
-    this.#rows = rows;
-    this.#buffer = new RowBuffer(rows);
-    this.#machineOf = machineOf;
-    this.#saveSlots = options.saveSlots ?? 4096;
-    this.#sessionLimits = sessions;
-    ({ logs: this.#logs, unnamed: this.#unnamed } = readLogs(rows, options.onUnnamed));
-    for (const entry of this.#logs.values()) countBytes(this.#buffer, entry);
-    this.#unswept = resumeSweeping(rows, this.#logs.values());
-    this.known = new KnownAcceptors(rows, this.#buffer, () => {
-      this.#saver.assertSound();
-    });
-    this.#loaded = new LoadedLogs({
-      rows: this.#buffer,
-      machineOf,
+  private constructor(disk: RowDisk, options: ReplicaOptions) {
+    const {
       newHash,
-      checkpointSlots,
+      machineOf = () => undefined,
+      commandBytesMax = Infinity,
+      saveSlots = 4_096,
       sessions,
-      commandBytesMax: options.commandBytesMax,
-      bytesMax: options.cacheBytesMax ?? 64 * 1024 * 1024,
-    });
-    this.#saver = new Saver({
-      buffer: this.#buffer,
-      onHeld: ({ name, held }) => {
-        this.#tell({ kind: 'held', log: name, held });
-      },
-      onFailed: (error) => {
-        this.#tell({ kind: 'failed', error });
-      },
-    });
-    this.#dropping = new Dropping({
-      rows: this.#buffer,
-      block: this.checkpointSlots,
-      unswept: this.#unswept,
-      saveSessions: (entry) => void this.#withSavedSessions(entry),
-      maySaveNow: (entry) => this.#loaded.peek(entry) !== undefined && this.unsavedBytes < UNSAVED_SESSIONS_BYTES,
-      // A restore knows no state machines.
-      needsNoEntries: (entry) =>
-        this.#logs.get(entry.name) === entry &&
-        (isProbeLog(entry.name) || this.hasMachine(entry.name) || entry.name.startsWith(MACHINE_LOG_PREFIX)),
-      onDamaged: (log, below) => {
-        this.#tell({ kind: 'dropped', log, below });
-      },
-    });
-    this.#lastNumber = lastNumberIn(rows);
+      upTo,
+    } = options;
+    const rows = new Rows(disk);
+    const emit = (event: ReplicaEvent): void => this.#listeners.forEach((listener) => listener(event));
+    this.identity = openIdentity(rows, options.identity);
+    this.known = new KnownAcceptors(rows);
+    this.#disk = disk;
+    this.#rows = rows;
+    this.#saver = new Saver(rows, disk, emit);
+    this.#numbers = new LogNumbers(rows);
+    this.#context = {
+      ...{ rows, saver: this.#saver, emit, newHash, machineOf, commandBytesMax, saveSlots, sessions },
+      cache: new SessionCache(options.cacheBytesMax ?? 64 * 1024 * 1024),
+      checkpoints: { ...CHECKPOINT_SPACING, ...options.checkpoints },
+      untidy: new Set(),
+      lastRevision: (log) => (log === upTo?.log ? upTo.revision : Infinity),
+      indexBytesLeft: () => this.indexBytesMax - this.indexBytes,
+      diskBytesLeft: () => this.space.left - this.space.reserve / 2,
+    };
+    for (const progress of this.#numbers.readLogs(this.checkpointSlots, options.onUnnamed))
+      this.#add(new StoredLog(progress, this.#context));
   }
 
-  /**
-   * Opens the store. Rejects with FAILED_PRECONDITION if the rows belong to another cluster or learner, or have another format, and with
-   * DATA_LOSS if they contradict one another.
-   */
-  static async open(rows: Rows, options: StoreOptions): Promise<Replica> {
-    const identity = await openIdentity(rows, options.identity);
-    const store = new Replica(rows, options, identity);
-    // What an earlier process wrote may not have been synced.
-    await rows.flush();
-    return store;
+  /** Rejects with FAILED_PRECONDITION if the disk belongs to another learner or has another format, and with DATA_LOSS for damage. */
+  static async open(disk: RowDisk, options: ReplicaOptions): Promise<Replica> {
+    const replica = new Replica(disk, options);
+    // This also syncs what an earlier process wrote and may not have synced.
+    await replica.save();
+    return replica;
   }
 
-  /** Listeners are called in the order in which they came. */
   listen(listener: (event: ReplicaEvent) => void): void {
     this.#listeners.push(listener);
   }
 
-  readonly #tell = (event: ReplicaEvent): void => {
-    for (const listener of this.#listeners) listener(event);
-  };
-
-  // ── logs ───────────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /** All logs, in no particular order. */
-  *logs(): Iterable<LogProgress> {
-    for (const entry of this.#logs.values()) yield progressOf(entry);
+  /** A checkpoint comes at every multiple of this many slots. */
+  get checkpointSlots(): number {
+    return this.#context.checkpoints.slots;
   }
 
-  /** Their names: much quicker where there are very many. */
+  // ── logs ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Undefined if nothing was ever applied to the log. */
+  progress(log: string): LogProgress | undefined {
+    return this.#logs.get(log)?.status;
+  }
+
+  /** All logs, in no particular order. */
+  logs(): Iterable<LogProgress> {
+    return this.#logs.values().map(({ status }) => status);
+  }
+
+  /** The logs with a state machine or a store. */
+  logsWithRows(): LogProgress[] {
+    return Array.from(this.#withRows, ({ status }) => status);
+  }
+
   names(): Iterable<string> {
     return this.#logs.keys();
   }
@@ -183,128 +158,81 @@ export class Replica {
     return this.#logs.size;
   }
 
-  /** The logs that stopped since the store was opened. */
-  *stopped(): Iterable<Stopped> {
-    for (const entry of this.#logs.values()) if (entry.stopped !== undefined) yield entry.stopped;
+  stopped(): Iterable<Stopped> {
+    return this.#logs.values().flatMap(({ stopped }) => (stopped === undefined ? [] : [stopped]));
   }
 
-  /** Whether a command ended the log, as far as that is applied here. */
+  /** Whether this learner can apply the commands of the log to a store or a state machine. */
+  hasMachine(log: string): boolean {
+    return isStoreLog(log) || this.#context.machineOf(log) !== undefined;
+  }
+
+  /** Why this learner must not go on with a log: its commands would count as applied, and never reach a state machine. */
+  missingMachine(log: string): string | undefined {
+    if (!log.startsWith(MACHINE_LOG_PREFIX) || this.hasMachine(log)) return undefined;
+    return `this learner has no state machine "${log.slice(MACHINE_LOG_PREFIX.length)}". Start it with the module of the others (SYNOD_MACHINES)`;
+  }
+
+  /** Whether a command has ended the log, as far as that is applied here. */
   isEnded(log: string): boolean {
-    return isEndedIn(this.#buffer, this.#logs.get(RETENTION_LOG), log);
+    const number = this.#logs.get(RETENTION_LOG)?.progress.number;
+    return number !== undefined && this.#rows.get(keys.content(KINDS.machine, number, endedKey(log))) !== undefined;
   }
 
-  /** Whether the log was ended, and is no longer in the store. */
+  /** Whether the log was ended, and is no longer in the replica. */
   isGone(log: string): boolean {
     return !this.#logs.has(log) && this.isEnded(log);
   }
 
   /** The tombstones of all logs that were ended. */
-  tombstones(): Iterable<string> {
-    return tombstonesIn(this.#buffer, this.#logs.get(RETENTION_LOG));
+  *tombstones(): Iterable<string> {
+    const number = this.#logs.get(RETENTION_LOG)?.progress.number;
+    for (const [key] of number === undefined ? [] : this.#rows.sizes(...keys.ofLog(KINDS.machine, number))) {
+      const tombstone = tombstoneIn(key.subarray(PREFIX_BYTES));
+      if (tombstone !== undefined) yield tombstone;
+    }
   }
 
-  /** Forgets a log. Its rows are removed later, by `sweep`. */
-  end(log: string): void {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined || !this.#logs.delete(log)) return;
-    this.#discard(entry);
-    // The end is chosen, so it holds even if a crash comes before its command is saved here: the next start learns it again.
-    giveUpWithCopies(this.#rows, entry, this.#arriving);
+  /** Forgets a log. `sweep` removes its rows later. */
+  end(name: string): void {
+    const log = this.#find(name);
+    if (log === undefined) return;
+    this.#logs.delete(name);
+    this.#withRows.delete(log);
+    this.#saver.forget(log);
+    this.#numbers.discard(log.progress.number);
+    log.close();
   }
 
-  #discard(entry: LogEntry): void {
-    discard(this.#buffer, entry.number);
-    // All of its rows go now. Sweeping only its dropped entries would write its progress again.
-    this.#unswept.delete(entry);
-    this.#loaded.drop(entry);
-  }
+  // ── applying and saving ────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Undefined if nothing was ever applied to the log. */
-  progress(log: string): LogProgress | undefined {
-    const entry = this.#logs.get(log);
-    return entry === undefined ? undefined : progressOf(entry);
-  }
-
-  /**
-   * Applies chosen values at the `next` slot of their log. They can be read when the generator has ended; it yields only while the log is
-   * loaded, or a command of a state machine takes long. An entry that cannot be applied stops its log: the entries below it are applied, and later ones are ignored
-   * (R11).
-   */
+  /** Applies chosen values at the end of their log. It pauses while the log is loaded, and within long commands. */
   *apply(chosen: ChosenBatch): Generator<void, void> {
-    const known = this.#logs.get(chosen.log);
-    if (known !== undefined && this.#loaded.peek(known) === undefined) yield* this.load(chosen.log);
-    this.#saver.assertSound();
-    // What was learned before the log ended may still have waited.
-    if (this.isGone(chosen.log)) return;
-    const entry = this.#entryOf(chosen.log);
-    if (typeof entry === 'string' || entry.stopped !== undefined) return;
+    // What was learned before the log ended may still have been waiting.
+    const log = this.#find(chosen.log) ?? (this.isEnded(chosen.log) ? undefined : this.#create(chosen.log));
+    if (log === undefined || log.stopped !== undefined) return;
     const missing = this.missingMachine(chosen.log);
-    if (missing !== undefined) {
-      this.#stop(entry, missing);
-      return;
-    }
-    entry.isBusy = true;
-    try {
-      const state = this.#loaded.of(entry);
-      const halt = yield* state.apply(chosen, sinkOf(entry, this.#buffer, this.#saver, this.#tell));
-      if (halt !== undefined) this.#stop(entry, halt);
-      else if (state.next - state.saved >= this.#saveSlots || state.bytesSinceSaved >= REPLAYED_BYTES)
-        saveSessions(this.#buffer, entry, state);
-    } catch (error) {
-      this.#stopBy(entry, error);
-    } finally {
-      entry.isBusy = false;
-      entry.draft = undefined;
-    }
-    this.#loaded.fit(entry);
+    if (missing !== undefined) return void log.stop(missing);
+    if (log.store === undefined) return yield* log.apply(chosen);
+    if (log.store.needsLoad) yield* this.loadStore(chosen.log);
+    const [version, indexBytes] = [log.progress.sum.version, log.progress.indexBytes];
+    yield* log.apply(chosen);
+    if (log.progress.sum.version !== version) this.#context.untidy.add(log);
+    if (log.progress.indexBytes > indexBytes) this.#fitIndexes();
   }
 
-  /** Sets `cacheBytesMax` anew. */
-  limitSessionTables(bytes: number): void {
-    this.#loaded.bytesMax = bytes;
-  }
-
-  /** Memory of the command in which `apply` has paused. */
+  /** The memory of the command of a state machine that has paused. */
   commandBytes(log: string): number {
-    return this.#logs.get(log)?.draft?.memoryBytes ?? 0;
+    return this.#logs.get(log)?.machine?.commandBytes ?? 0;
   }
 
-  /** Why that command should not go on yet. Ask right before each step: the next one may add its changes to the next save. */
-  shortageOf(log: string): Shortage | undefined {
-    return this.#buffer.shortageFor(this.#logs.get(log)?.draft?.toSave);
+  isInCommand(log: string): boolean {
+    return this.#logs.get(log)?.isInCommand === true;
   }
 
-  /** Frees its memory: when `apply` goes on, the command begins again. False if none is under way. */
-  rewind(log: string): boolean {
-    const entry = this.#logs.get(log);
-    return entry !== undefined && this.#loaded.peek(entry)?.machine?.rewind() === true;
-  }
-
-  /** Brings the session table of a log into memory, with pauses if it is large. Whoever needs it without this loads it at once. */
-  *load(log: string): Generator<void, void> {
-    const entry = this.#logs.get(log);
-    if (entry === undefined || entry.stopped?.isDamaged === true) return;
-    yield* this.#loaded.prepare(entry, () => this.#logs.get(log) === entry && !this.#saver.hasFailed);
-  }
-
-  /** Whether there is soon no space for more. */
-  get isNearlyFull(): boolean {
-    return this.#rows.isNearlyFull ?? false;
-  }
-
-  get space(): SpaceLeft {
-    return this.#rows.space ?? { left: Infinity, pinned: 0, forDeletion: 0, margin: 0 };
-  }
-
-  /** Call it before the turn of a log. Otherwise its commands would pause for what was read since the last one. */
-  forgetReads(): void {
-    this.#buffer.effort.count = 0;
-  }
-
-  /** Approximate memory of what is applied and not on disk yet, in bytes. */
+  /** An estimate of the memory of what is applied and not committed yet. */
   get unsavedBytes(): number {
-    return this.#buffer.bytes;
+    return this.#saver.unsavedBytes;
   }
 
   /** Resolves when everything applied before the call is durable, with the number of slots of the last transaction. */
@@ -312,360 +240,376 @@ export class Replica {
     return this.#saver.save();
   }
 
-  // ── reading ────────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /** Applied entries from a slot on, in order; empty if there are none. Throws OUT_OF_RANGE below the first slot. */
-  read(log: string, from: number, limits: ReadLimits): StoredEntry[] {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined) return [];
-    requireKept(entry, from);
-    const page = (): StoredEntry[] => this.#of(entry, () => readEntries(this.#buffer, entry, from, limits));
+  /** Closes the replica once everything is durable. */
+  async close(): Promise<void> {
     try {
-      return page();
-    } catch (error) {
-      // The damage was found just now, so fewer slots can be read. Those below it still can.
-      if (entry.stopped === undefined || from >= progressOf(entry).next) throw error;
-      return page();
+      if (!this.#saver.hasFailed) await this.save();
+    } finally {
+      this.#saver.close();
+      for (const log of this.#withRows) log.close();
+      await this.#disk.close();
     }
   }
 
-  /** Applied batches that cover [from, upTo). The first is cut to begin at `from`. Stops before the batch that exceeds `bytesMax`. */
-  readBatches(log: string, from: number, upTo: number, bytesMax: number): ChosenBatch[] {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined) return [];
-    requireKept(entry, from);
-    return this.#of(entry, () => readBatches(this.#buffer, entry, from, upTo, bytesMax));
-  }
+  // ── entries, sessions and digests ──────────────────────────────────────────────────────────────────────────────────
 
-  hasMachine(log: string): boolean {
-    return this.#machineOf(log) !== undefined;
-  }
-
-  /** Why this learner must not go on with a log: commands would count as applied, and never reach the rows of a state machine. */
-  missingMachine(log: string): string | undefined {
-    if (!log.startsWith(MACHINE_LOG_PREFIX) || this.hasMachine(log)) return undefined;
-    return `this learner has no state machine "${log.slice(MACHINE_LOG_PREFIX.length)}". Start it with the module of the others (SYNOD_MACHINES)`;
-  }
-
-  /** Asks the state machine of a log. FAILED_PRECONDITION if it has none or is stopped; otherwise the errors of the machine. */
-  ask(log: string, question: Uint8Array): Uint8Array {
-    const machine = requireMachine(log, this.#machineOf(log));
-    // A store that is missing from this short list counts as deleted, and its log is ended at all members.
-    if (log === STORES_LOG) this.requireWhole(log);
-    return this.#reading(log, (entry) => new MachineState(machine, this.#buffer, entry).read(question));
-  }
-
-  /** Checks all rows of a state machine at once, before they decide what other logs lose (R16). Damage stops the log; errors as `view`. */
-  requireWhole(log: string): void {
-    this.#reading(log, (entry) => {
-      requireWhole(this.#buffer, entry);
-    });
-  }
-
-  /**
-   * Reads the rows of a log's state machine as they are now. They belong to the store: nobody may change them, nor keep `rows`.
-   * FAILED_PRECONDITION if the log is stopped; otherwise the errors of `read`.
-   */
-  view<T>(log: string, read: (rows: ReadableRows) => T): T {
-    return this.#reading(log, ({ number }) => read(new LogRows(this.#buffer.cached, log, number)));
-  }
-
-  /** What the state machine of a log keeps in memory. Throws as `view`. */
-  cacheOf(log: string): Cache {
-    return this.#reading(log, (entry) => (entry.cache ??= {}));
-  }
-
-  /** The same rows, whatever is applied later. */
-  snapshotOf(log: string): LogSnapshot {
-    return this.#reading(log, (entry) => ({
-      ...snapshotOf(this.#buffer, log, entry.number),
-      // A copy may have replaced the log since the snapshot was taken.
-      failed: (error) => (this.#logs.get(log) === entry ? this.#readError(entry, error) : error),
-    }));
-  }
-
-  #reading<T>(log: string, read: (entry: LogEntry) => T): T {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log) ?? newEntry(log, 0);
-    if (entry.stopped !== undefined) throw stoppedError(entry.stopped);
+  /** Applied entries from a slot on, in order. Throws OUT_OF_RANGE below the first slot. */
+  read(name: string, from: number, limits: ReadLimits): StoredEntry[] {
+    const read = (log: StoredLog): StoredEntry[] =>
+      readEntries(this.#rows, log.progress, from, log.status.next, limits);
     try {
-      return read(entry);
+      return this.#readEntries(name, from, read);
     } catch (error) {
-      throw this.#readError(entry, error);
+      // If damage was found just now, the slots below it can still be read.
+      const { stopped } = this.#logs.get(name) ?? {};
+      if (stopped === undefined || from >= stopped.slot) throw error;
+      return this.#readEntries(name, from, read);
     }
   }
 
-  /** Damage stops the log. Other errors only go to the caller, because a read changes nothing. */
-  #readError(entry: LogEntry, error: unknown): unknown {
-    return error instanceof Damage || error instanceof StoreDamage ? stoppedError(this.#stopBy(entry, error)) : error;
+  /** See `readBatches`. Throws OUT_OF_RANGE below the first slot. */
+  readBatches(name: string, from: number, upTo: number, bytesMax: number): ChosenBatch[] {
+    return this.#readEntries(name, from, (log) =>
+      readBatches(this.#rows, log.progress, from, Math.min(upTo, log.status.next), bytesMax),
+    );
   }
 
-  /** Number of open sessions of a log; undefined while its session table is not in memory. The table is not loaded for this. */
-  sessionCount(log: string): number | undefined {
-    const entry = this.#logs.get(log);
-    return entry === undefined ? undefined : this.#loaded.peek(entry)?.sessions.size;
+  /** Brings the session table of a log into memory, with pauses. Whoever needs the table without this loads it at once. */
+  *load(log: string): Generator<void, void> {
+    yield* this.#logs.get(log)?.load() ?? [];
   }
 
-  /** The table is not loaded for this: one that is not in memory is judged by its rows. */
-  hasSmallSessions(log: string): boolean {
-    const entry = this.#logs.get(log);
-    return entry === undefined || this.#loaded.isSmall(entry);
+  limitSessionTables(bytes: number): void {
+    this.#context.cache.bytesMax = bytes;
   }
 
-  /** The session table once all slots below `slot` are applied, undefined before. `next`: the slot as of which it is. It pauses: run it to its end. */
+  /** The session table of a log, if it is in memory. Nobody may change it. */
+  loadedSessions(log: string): Sessions | undefined {
+    return this.#logs.get(log)?.loaded?.sessions;
+  }
+
+  /** The session table once all slots below `slot` are applied, and the slot as of which it is; undefined before. */
   *sessionsAtLeast(
-    log: string,
+    name: string,
     slot: number,
-  ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined, undefined> {
-    yield* this.load(log);
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    const sessions =
-      entry === undefined ? new Sessions(this.#sessionLimits) : this.#of(entry, () => this.#loaded.of(entry).sessions);
+  ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined> {
+    yield* this.load(name);
+    const sessions = this.#find(name)?.requireLoaded().sessions ?? new Sessions(this.#context.sessions);
     const { next } = sessions;
     return next < slot ? undefined : { next, bytes: yield* sessions.export() };
   }
 
-  /** The digest over all slots below `slot`, which must be an applied checkpoint or the end of the log; undefined otherwise. */
-  digestAt(log: string, slot: number): Uint8Array | undefined {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined || entry.stopped?.isDamaged === true) return undefined;
-    if (slot < entry.first || slot > entry.next) return undefined;
-    // Without the rows of the state machine it would be another one, and say nothing against the others.
-    if (this.missingMachine(log) !== undefined) return undefined;
-    try {
-      return this.#of(entry, () => this.#loaded.digestAt(entry, slot));
-    } catch {
-      // Damage was found just now.
-      return undefined;
-    }
+  /** The slot of the last checkpoint of a log. */
+  lastCheckpoint(log: string): number {
+    return this.#logs.get(log)?.progress.checkpoint ?? 0;
   }
 
-  // ── copies ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /**
-   * A copy of a log as it is now, also of one that is stopped. Close it soon. NOT_FOUND for an unknown log, FAILED_PRECONDITION for a
-   * damaged one, ABORTED while a long command is being applied.
-   */
-  copyOut(log: string): CopyOut {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
-    if (entry.isBusy) throw new SynodError('ABORTED', `log "${log}" is in the middle of a long command; try again`);
-    if (entry.stopped?.isDamaged === true) throw new SynodError('FAILED_PRECONDITION', entry.stopped.reason);
-    const digest = this.#of(entry, () => this.#withSavedSessions(entry).digest());
-    const copy = openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot());
-    return { ...copy, rows: this.#dropping.kept(entry, copy.rows) };
-  }
-
-  /**
-   * Begins to take a copy of a log, which replaces what is here when it is complete. Nothing may be applied to the log meanwhile. Throws
-   * OUT_OF_RANGE if the copy ends before the log here does. `isOfMajority`: it may have another history.
-   */
-  copyIn(header: CopyHeader, isOfMajority = false): CopyIn {
-    this.#saver.assertSound();
-    if (this.isEnded(header.log)) throw endedError(header.log);
-    const here = this.#entryOf(header.log);
-    if (typeof here === 'string') throw new SynodError('RESOURCE_EXHAUSTED', here);
-    if (header.next < here.next)
-      throw new SynodError(
-        'OUT_OF_RANGE',
-        `the copy of log "${header.log}" ends before slot ${header.next}; this learner has applied the slots below ${here.next}`,
-      );
-    const number = ++this.#lastNumber;
-    this.#arriving.set(number, header.log);
-    return new CopyIn(header, number, {
-      rows: this.#rows,
-      block: this.checkpointSlots,
-      // Damage to the rows of a state machine may have led to other digests.
-      ownDigest: (key) =>
-        isOfMajority || this.hasMachine(header.log)
-          ? undefined
-          : this.#buffer.get(keys.content(KINDS.checkpoint, here.number, key)),
-      adopt: (entry) => this.#adopt(header, here, entry),
-      checkKeys: () => (here.stopped?.isDamaged === true ? this.checkKeys() : []),
-      load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
-      onClosed: (entry) => {
-        this.#arriving.delete(number);
-        if (this.#logs.get(header.log)?.number !== number) this.#rows.giveUp?.(number);
-        if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
-      },
-    });
-  }
-
-  /** The state of a log is known to be wrong. It counts as damaged until a copy has replaced it. */
-  distrust(log: string, reason: string): void {
-    const entry = this.#logs.get(log);
-    if (entry !== undefined) this.#stop(entry, reason, progressOf(entry).next, true);
-  }
-
-  /** Puts a log that was copied in the place of the one that was here. */
-  async #adopt(header: CopyHeader, old: LogEntry, entry: LogEntry): Promise<void> {
-    this.#saver.assertSound();
-    if (this.isEnded(entry.name)) throw endedError(entry.name);
-    const wrong = wrongCopyError(header, () => this.#loaded.of(entry).digest());
-    if (wrong !== undefined) {
-      this.#loaded.drop(entry);
-      throw wrong;
-    }
-    // Reported before, and still true: until the next save, the disk holds the old rows.
-    entry.held = progressOf(old).held;
-    this.#discard(old);
-    if (entry.first > 0) this.#unswept.add(entry);
-    this.#buffer.put(keys.leftover(entry.number), undefined);
-    this.#buffer.put(keys.state(entry.number), writeState(entry));
-    this.#loaded.fit(entry);
-    this.#logs.set(entry.name, entry);
-    this.#saver.touch(entry);
-    this.#tell({ kind: 'adopted', log: entry.name });
-    await this.save();
-  }
-
-  // ── removing ───────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /**
-   * Drops the oldest entries of a log until only these are left: the slots from `below` on, and of these the latest so many slots and bytes.
-   * The last few hundred slots always stay, because the learner needs them to load the log. The rows are removed later, by `sweep`. Throws
-   * FAILED_PRECONDITION if the log turns out to be damaged, which stops it. `from`: the slots from here on stay in any case.
-   * `mustBeQuick`: no session table is loaded, and none is saved while much is unsaved. It then returns false if more could go after `saveSessions`.
-   */
-  keep(log: string, limits: Retention, from = Infinity, mustBeQuick = false): boolean {
-    const entry = this.#atRest(log);
-    return entry === undefined || this.#of(entry, () => this.#dropping.keep(entry, limits, from, mustBeQuick));
-  }
-
-  /** Writes the session rows of a log as of its end, so that the table no longer needs its entries. It pauses as `load`. Errors as `keep`. */
-  *saveSessions(log: string): Generator<void, void> {
-    yield* this.load(log);
-    const entry = this.#atRest(log);
-    if (entry !== undefined) this.#of(entry, () => this.#withSavedSessions(entry));
-  }
-
-  /** Undefined for a log that is unknown, stopped, or in the middle of a long command. */
-  #atRest(log: string): LogEntry | undefined {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    return entry?.stopped === undefined && entry?.isBusy !== true ? entry : undefined;
-  }
-
-  /** Gives up the rows of logs whose names are damaged. Call it only when no log lacks anything: until then, they may be all that is left. */
-  discardUnnamed(): void {
-    for (const number of this.#unnamed.splice(0)) discard(this.#buffer, number);
-  }
-
-  /** Removes up to `count` rows, and a few megabytes, that nobody needs any more. Returns false when there are none. Call it again after a save. */
-  sweep(count: number): boolean {
-    this.#saver.assertSound();
-    return sweep(
-      { rows: this.#buffer, dropped: this.#unswept, arriving: this.#arriving, block: this.checkpointSlots },
-      count,
+  /** Whether `digestAt` would have to load the session table. */
+  needsLoadForDigest(name: string, slot: number): boolean {
+    const log = this.#logs.get(name);
+    return (
+      log?.progress.next === slot &&
+      log.progress.checkpoint !== slot &&
+      !log.hasDigest &&
+      log.stopped?.isDamaged !== true
     );
   }
 
-  get fileUse(): FileUse {
-    return this.#rows.fileUse ?? { used: 0, free: 0 };
+  /** The digest that learners compare for the slots below `slot`. It is known only at a checkpoint and at the end of the log. */
+  digestAt(name: string, slot: number): Uint8Array | undefined {
+    const log = this.#find(name);
+    if (log === undefined || log.stopped?.isDamaged === true || slot > log.progress.next) return undefined;
+    if (slot === 0) return DIGEST_OF_NOTHING;
+    if (slot > log.progress.checkpoint) return slot === log.progress.next ? this.endDigest(name) : undefined;
+    const digest = this.#rows.get(keys.checkpoint(log.progress.number, slot, this.checkpointSlots));
+    return digest?.length === DIGEST_OF_NOTHING.length ? digest : undefined;
   }
 
-  /** See `Rows.shrink`. */
+  /** The digest that a copy of the log would have now; undefined if the log is unknown or damaged. */
+  endDigest(name: string): Uint8Array | undefined {
+    const log = this.#find(name);
+    if (log?.hasDigest === false) atOnce(log.load());
+    return log === undefined || log.stopped?.isDamaged === true ? undefined : log.digest();
+  }
+
+  // ── state machines and stores ──────────────────────────────────────────────────────────────────────────────────────
+
+  /** Asks the state machine of a log. Throws FAILED_PRECONDITION if it has none or is stopped, and the errors of the machine. */
+  ask(name: string, question: Uint8Array): Uint8Array {
+    // A store that is missing from this short list counts as deleted, and its log is ended at all members.
+    if (name === STORES_LOG) this.requireWhole(name);
+    return this.#readRows(name, ({ machine }) => {
+      if (machine === undefined) throw new SynodError('FAILED_PRECONDITION', `log "${name}" has no state machine`);
+      return machine.ask(question);
+    });
+  }
+
+  /** Lends the rows of a log's state machine to `read`. Errors as `ask`. */
+  view<T>(name: string, read: (rows: ReadableRows) => T): T {
+    return this.#readRows(name, ({ progress }) => viewMachine(this.#rows, progress, read));
+  }
+
+  /** Checks all rows of a state machine at once, before they decide what other logs lose (R16). Errors as `ask`. */
+  requireWhole(name: string): void {
+    this.#readRows(name, ({ progress }) => atOnce(verifyMachineRows(this.#rows, progress)));
+  }
+
+  /** The store of a log; undefined unless it is loaded, has had a command of the present version, and is not stopped. */
+  store(log: string): StoreState | undefined {
+    return this.#logs.get(log)?.store?.state;
+  }
+
+  /** The revision of a store, loaded or not. Errors as `ask`. */
+  storeRevision(log: string): number {
+    return this.#readRows(log, ({ store }) => (store as StoredStore).revision);
+  }
+
+  /** A store without keys, on no rows. It must not be changed. */
+  emptyStore(): StoreState {
+    return new StoreState(new ReplicaStoreRows(this.#rows, newProgress('', 0)));
+  }
+
+  /** Whether the store of a log has only had commands of earlier versions. The next command converts it. */
+  hasOldStore(log: string): boolean {
+    return this.#logs.get(log)?.store?.isOld === true;
+  }
+
+  needsStoreLoad(name: string): boolean {
+    const log = this.#logs.get(name);
+    return log?.store?.needsLoad === true && log.stopped === undefined;
+  }
+
+  /** Builds the index of a store. Damage stops its log, and so does a lack of memory. One call for each log at a time. */
+  *loadStore(name: string): Generator<void, void> {
+    this.#fitIndexes();
+    yield* this.#logs.get(name)?.loadStore() ?? [];
+  }
+
+  /** For tools: the store of a log, whatever version its commands have. Nothing may be applied to the log afterwards. */
+  openStore(name: string): StoreState {
+    atOnce(this.loadStore(name));
+    return this.#readRows(name, ({ store }) => store?.state ?? atOnce((store as StoredStore).convert()));
+  }
+
+  /** Takes an error from reading a store, and returns the one for the caller. Damage stops the log, unless a copy has replaced it. */
+  onStoreError(name: string, state: StoreState, error: unknown): unknown {
+    const log = this.#logs.get(name);
+    if (log?.store?.state === state) return log.onReadError(error);
+    return error instanceof Damage
+      ? new SynodError('UNAVAILABLE', `the store was replaced while it was read: ${error.what}`)
+      : error;
+  }
+
+  /** An estimate of the memory for the indexes of the stores that are not stopped, whether they are loaded yet or not. */
+  get indexBytes(): number {
+    return this.#withRows
+      .values()
+      .reduce((sum, log) => sum + (log.stopped === undefined ? log.progress.indexBytes : 0), 0);
+  }
+
+  /** Stops the largest stores until the others fit. */
+  #fitIndexes(): void {
+    for (let needed = this.indexBytes; needed > this.indexBytesMax; needed = this.indexBytes) {
+      const running = this.#withRows.values().filter(({ stopped }) => stopped === undefined);
+      const largest = running.reduce((a, b) => (b.progress.indexBytes > a.progress.indexBytes ? b : a));
+      largest.stop(indexTooLarge(largest.progress.indexBytes, needed - this.indexBytesMax).message);
+    }
+  }
+
+  // ── copies ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** A copy of a log as it is now, also of a stopped one. Throws NOT_FOUND for an unknown log, FAILED_PRECONDITION for a damaged one. */
+  copyOut(name: string): CopyOut {
+    const log = this.#find(name);
+    if (log === undefined) throw new SynodError('NOT_FOUND', `log "${name}" is not known here`);
+    if (log.stopped?.isDamaged === true) throw new SynodError('FAILED_PRECONDITION', log.stopped.reason);
+    return new CopyOut(log, this.#context);
+  }
+
+  /** Begins to take a copy of a log. Unless `mayDiffer`, a plain log must have the same history as the one here. */
+  copyIn(header: CopyHeader, mayDiffer = false): CopyIn {
+    const here = this.#requireReplaceable(header);
+    // Damage to the rows of a state machine may have led to other digests.
+    const sameAs = mayDiffer || here?.hasRows === true ? undefined : here?.progress;
+    return new CopyIn(header, this.#numbers.reserve(), this.#context, sameAs);
+  }
+
+  /**
+   * Call it after the last rows of a copy. It checks the copy, and builds the index of a store if that fits beside the others. If the
+   * log here is damaged, all keys on disk are checked first: a misplaced one that caused the damage would hide rows of the copy too.
+   */
+  *complete(copy: CopyIn): Generator<void, void> {
+    if (this.#logs.get(copy.header.log)?.stopped?.isDamaged === true) yield* this.checkKeys();
+    const log = yield* copy.verify();
+    if (log.progress.indexBytes <= this.indexBytesMax - this.indexBytes) yield* log.loadStore();
+    if (log.stopped !== undefined) throw new SynodError('DATA_LOSS', `the copy is damaged: ${log.stopped.reason}`);
+  }
+
+  /** Puts a copy that is complete in the place of the log. `source` is the learner that gave it, or 0. The next save makes it durable. */
+  adopt(copy: CopyIn, source = 0): void {
+    const { header, log } = copy;
+    const here = this.#requireReplaceable(header);
+    if (log === undefined) throw new SynodError('INTERNAL', `the copy of log "${header.log}" is not complete`);
+    // What was reported as held is still true: until the next save, the disk has the old rows.
+    log.held = here?.status.held ?? 0;
+    // A restore makes a new cluster, in which the numbers of the old learners mean nothing.
+    log.progress.source = source === 0 ? 0 : log.progress.source || source;
+    this.end(header.log);
+    this.#numbers.use(log.progress.number);
+    this.#add(log);
+    this.#saver.touch(log);
+    copy.isAdopted = true;
+  }
+
+  /** Gives up the rows of a copy, unless it was adopted. */
+  abandon({ number, log, isAdopted }: CopyIn): void {
+    if (isAdopted) return;
+    log?.close();
+    this.#numbers.discard(number);
+  }
+
+  /** Other learners have confirmed the state of a log that came as a copy. */
+  confirm(name: string): void {
+    const log = this.#logs.get(name);
+    if (log === undefined || log.progress.source === 0) return;
+    log.progress.source = 0;
+    this.#saver.touch(log);
+  }
+
+  /** The state of a log is known to be wrong. It counts as damaged until a copy has replaced it. */
+  distrust(name: string, reason: string): void {
+    const log = this.#logs.get(name);
+    log?.stop(reason, true, log.status.next);
+  }
+
+  #requireReplaceable({ log: name, next }: CopyHeader): StoredLog | undefined {
+    const here = this.#find(name);
+    if (this.isEnded(name)) throw endedError(name);
+    const why = here === undefined ? this.#whyNoPlace(name) : undefined;
+    if (why !== undefined) throw new SynodError('RESOURCE_EXHAUSTED', why);
+    const applied = here?.progress.next ?? 0;
+    if (next >= applied) return here;
+    const text = `the copy of log "${name}" ends before slot ${next}; this learner has applied the slots below ${applied}`;
+    throw new SynodError('OUT_OF_RANGE', text);
+  }
+
+  // ── the disk ───────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /**
+   * Drops the oldest entries of a log, but none from `upTo` on. What is left lies at or above `below`, and within the latest `slots`
+   * and `bytes`. The entries since the last checkpoint always stay. Returns false if more could go after `load`.
+   */
+  keep(name: string, { below, slots = Infinity, bytes = Infinity }: Retention, upTo = Infinity): boolean {
+    const log = this.#find(name);
+    if (log === undefined || log.stopped !== undefined) return true;
+    return log.keep(Math.max(below, log.progress.next - slots), bytes, upTo, REMOVED_AT_ONCE);
+  }
+
+  /** Removes up to `count` rows that nobody needs any more. Returns false if there were none. Call it again after a save. */
+  sweep(count: number): boolean {
+    this.#saver.assertSound();
+    let left = count;
+    for (const log of this.#context.untidy) {
+      if ((left -= log.tidy(left)) === 0) return true;
+      this.#context.untidy.delete(log);
+    }
+    return left - this.#numbers.sweep(left) < count;
+  }
+
+  /** Gives up the rows of logs whose names are damaged. Call it only when no log lacks anything: they may be all that is left. */
+  discardUnnamed(): void {
+    this.#numbers.discardUnnamed();
+  }
+
+  get space(): Space {
+    return this.#disk.space;
+  }
+
+  get isNearlyFull(): boolean {
+    const { left, reserve } = this.space;
+    return left < reserve;
+  }
+
+  get fileUse(): FileUse {
+    return this.#disk.fileUse;
+  }
+
+  /** See `RowDisk.shrink`. */
   async shrink(pause: () => Promise<void>): Promise<void> {
     try {
-      await this.#rows.shrink?.(async () => {
-        await pause();
-        this.#saver.assertSound();
-      });
+      await this.#disk.shrink(() => pause().then(() => this.#saver.assertSound()));
     } catch (error) {
       if (error instanceof SynodError && error.code === 'DATA_LOSS') this.#saver.fail(error);
       throw error;
     }
   }
 
-  /**
-   * Reads everything that is on disk once, log by log, to find damage before somebody needs the data. A log with damage is stopped, unless
-   * it can drop what is damaged. Yields after every few hundred kilobytes. `only`: the one log to read.
-   */
+  /** Reads all logs, or only one, to find damage. It pauses after every few hundred kilobytes. */
   *check(only?: string): Generator<void, void> {
-    for (const entry of only === undefined ? [...this.#logs.values()] : [this.#logs.get(only)]) {
-      if (entry === undefined || entry.stopped?.isDamaged === true) continue;
-      // Damage may be why a command failed. But without the module, no copy can be taken.
-      if (entry.stopped !== undefined && this.missingMachine(entry.name) !== undefined) continue;
-      try {
-        yield* checkLog(this.#rows, entry.name, entry.number, this.checkpointSlots);
-      } catch (error) {
-        // The log may have been replaced since the check began.
-        if (this.#logs.get(entry.name) === entry && this.#dropping.dropDamaged(entry, error) === undefined)
-          this.#stopBy(entry, error);
-      }
+    for (const name of only === undefined ? [...this.#logs.keys()] : [only]) {
+      const log = this.#logs.get(name);
+      // Damage may be why a command failed, so stopped logs are read too. But without its module, no copy could repair a log.
+      if (log === undefined || (log.stopped !== undefined && this.missingMachine(name) !== undefined)) continue;
+      yield* checkLog(log, this.#context);
       yield;
     }
   }
 
-  /** Checks the order of all keys on disk (R16), with pauses. One that is out of order can hide rows of any log, so the whole store fails. */
-  checkKeys(): Generator<void, void> {
-    return checkKeys(this.#rows, (error) => {
-      this.#saver.fail(error);
-    });
-  }
-
-  /** Closes the store once everything is durable. */
-  async close(): Promise<void> {
+  /** A key that is out of order can hide rows of any log, so the whole replica fails if this finds one (R16). */
+  *checkKeys(): Generator<void, void> {
     try {
-      if (!this.#saver.hasFailed) await this.save();
-    } finally {
-      this.#saver.end(new SynodError('UNAVAILABLE', 'the store is closed'));
-      await this.#rows.close();
-    }
-  }
-
-  // ── one log ────────────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /** The log, created if necessary, or why there is no room for it, which stops it. */
-  #entryOf(log: string): LogEntry | string {
-    const known = this.#logs.get(log);
-    if (known !== undefined) return known;
-    // Synod's own logs may have come last at the acceptors, and first here.
-    if (this.#logs.size >= allLogsMax() && !log.startsWith(RESERVED_LOG_PREFIX)) {
-      const reason = `log "${log}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
-      this.#tell({ kind: 'stopped', stopped: { log, slot: 0, reason, isFull: true } });
-      return reason;
-    }
-    const entry = newEntry(log, ++this.#lastNumber);
-    this.#logs.set(log, entry);
-    return entry;
-  }
-
-  /** Writes the session rows of a log, so that its rows are all as of its end. */
-  #withSavedSessions(entry: LogEntry): LogState {
-    saveSessions(this.#buffer, entry, this.#loaded.of(entry));
-    return this.#loaded.of(entry);
-  }
-
-  /** Runs an operation on one log. Any error in it stops that log, and no other, unless the log can drop what is damaged. */
-  #of<T>(entry: LogEntry, action: () => T): T {
-    try {
-      return action();
+      yield* this.#disk.checkKeys();
     } catch (error) {
-      throw this.#dropping.dropDamaged(entry, error) ?? stoppedError(this.#stopBy(entry, error));
+      this.#saver.fail(error as Error);
     }
   }
 
-  #stopBy(entry: LogEntry, error: unknown): Stopped {
-    if (error instanceof StoreDamage || error instanceof HalfApplied) this.#saver.fail(error);
-    const damage = error instanceof Damage ? error : new Damage(entry.name, `cannot be read: ${messageOf(error)}`);
-    return this.#stop(entry, damage.message, damage.slot, true);
+  // ── one log ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  #find(name: string): StoredLog | undefined {
+    this.#saver.assertSound();
+    return this.#logs.get(name);
   }
 
-  /**
-   * The first reason counts, unless a later one `supersedes` it. `slot`: all slots below can be read. Default: the end of the log.
-   */
-  #stop(entry: LogEntry, reason: string, slot = entry.next, isDamaged = false): Stopped {
-    // The session table in memory has counted the command that failed. The stored one is as of the end of the log.
-    if (!isDamaged) this.#loaded.drop(entry);
-    if (entry.stopped === undefined || supersedes({ slot, isDamaged }, entry.stopped))
-      entry.stopped = { log: entry.name, slot, reason, isDamaged };
-    this.#tell({ kind: 'stopped', stopped: entry.stopped });
-    return entry.stopped;
+  #add(log: StoredLog): StoredLog {
+    this.#logs.set(log.progress.name, log);
+    if (log.hasRows) this.#withRows.add(log);
+    if (log.progress.first > 0 || log.store !== undefined) this.#context.untidy.add(log);
+    return log;
+  }
+
+  #create(name: string): StoredLog | undefined {
+    const reason = this.#whyNoPlace(name);
+    if (reason === undefined) return this.#add(new StoredLog(newProgress(name, this.#numbers.next()), this.#context));
+    this.#context.emit({ kind: 'stopped', stopped: { log: name, slot: 0, reason, isFull: true } });
+    return undefined;
+  }
+
+  /** Synod's own logs always have a place, because they may have come last at the acceptors, and first here. */
+  #whyNoPlace(name: string): string | undefined {
+    if (this.#logs.size < allLogsMax() || name.startsWith(RESERVED_LOG_PREFIX)) return undefined;
+    return `log "${name}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
+  }
+
+  #readEntries<T>(name: string, from: number, read: (log: StoredLog) => T[]): T[] {
+    const log = this.#find(name);
+    if (log === undefined) return [];
+    if (from < log.progress.first) throw droppedError(name, from, log.progress.first);
+    try {
+      return read(log);
+    } catch (error) {
+      throw log.onReadError(error);
+    }
+  }
+
+  /** A log that is not here reads as an empty one. No log has the number 0. */
+  #readRows<T>(name: string, read: (log: StoredLog) => T): T {
+    const log = this.#find(name) ?? new StoredLog(newProgress(name, 0), this.#context);
+    if (log.stopped !== undefined) throw stoppedError(log.stopped);
+    try {
+      return read(log);
+    } catch (error) {
+      throw log.onReadError(error);
+    }
   }
 }

@@ -1,103 +1,110 @@
 /**
- * Brings what is applied in memory to the disk: one transaction and one sync at a time. After a failure nothing may be applied or answered
- * any more, because memory is ahead of a disk whose contents are unknown (R4).
+ * Brings what is applied in memory to the disk, with one transaction and one sync at a time. After a failure nothing may be applied
+ * or answered any more, because memory is ahead of a disk whose contents are unknown (R4).
  */
-import { SynodError, messageOf } from '../base/errors.ts';
-import type { RowBuffer } from './buffer.ts';
-import { StoreDamage } from './damage.ts';
-import type { LogEntry } from './head.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
+import { ReplicaDamage } from './damage.ts';
+import type { RowDisk } from './disk.ts';
+import { keys } from './keys.ts';
+import { encodeProgress } from './progress.ts';
+import type { Progress } from './progress.ts';
+import type { Rows } from './rows.ts';
+import type { ReplicaEvent } from './types.ts';
 
-export interface SaverPorts {
-  readonly buffer: RowBuffer;
-  /** More slots of a log are durable. */
-  readonly onHeld: (entry: LogEntry) => void;
-  /** Called once, with the first failure. */
-  readonly onFailed: (error: Error) => void;
+interface SavedLog {
+  readonly progress: Progress;
+  held: number;
 }
 
 export class Saver {
-  readonly #ports: SaverPorts;
-  /** Logs with applied slots that are not durable yet. */
-  #unheld = new Set<LogEntry>();
+  readonly #rows: Rows;
+  readonly #disk: RowDisk;
+  readonly #emit: (event: ReplicaEvent) => void;
+  /** The logs whose progress has changed since the last save began. */
+  readonly #changed = new Set<SavedLog>();
   #running: Promise<number> | undefined;
-  /** The save after the running one: everybody who asks meanwhile shares it. */
+  /** The save after the running one. Everybody who asks meanwhile shares it. */
   #next: Promise<number> | undefined;
-  #failed: Error | undefined;
+  #failure: Error | undefined;
 
-  constructor(ports: SaverPorts) {
-    this.#ports = ports;
+  constructor(rows: Rows, disk: RowDisk, emit: (event: ReplicaEvent) => void) {
+    this.#rows = rows;
+    this.#disk = disk;
+    this.#emit = emit;
   }
 
   /** Throws the first failure, if there was one. */
   assertSound(): void {
-    if (this.#failed !== undefined) throw this.#failed;
+    if (this.#failure !== undefined) throw this.#failure;
   }
 
   get hasFailed(): boolean {
-    return this.#failed !== undefined;
+    return this.#failure !== undefined;
   }
 
-  /** More slots of the log are applied. */
-  touch(entry: LogEntry): void {
-    this.#unheld.add(entry);
+  /** An estimate of the memory of all that is not committed yet. It is above 0 whenever there is something to save. */
+  get unsavedBytes(): number {
+    return this.#rows.unsavedBytes + this.#changed.size;
+  }
+
+  /** The next save writes the progress of this log. */
+  touch(log: SavedLog): void {
+    this.#changed.add(log);
+  }
+
+  forget(log: SavedLog): void {
+    this.#changed.delete(log);
   }
 
   /** Resolves when everything that was applied before the call is durable, with the number of slots of the last transaction. */
   save(): Promise<number> {
-    // The next one is to begin, although the running one may be over already: there must never be two.
     if (this.#next !== undefined) return this.#next;
     if (this.#running === undefined) return this.#start();
-    this.#next = this.#running.then(() => this.#start());
-    return this.#next;
+    return (this.#next = this.#running.then(() => this.#start()));
   }
 
-  /** The store cannot be used any more, and its owner is told. */
-  fail(failure: Error): void {
-    if (this.#failed !== undefined) return;
-    this.#failed = failure;
-    this.#ports.onFailed(failure);
+  /** The replica cannot be used any more, and its owner must end the process. */
+  fail(error: Error): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = error;
+    this.#emit({ kind: 'failed', error });
   }
 
-  /** Nothing is saved any more. */
-  end(reason: Error): void {
-    this.#failed ??= reason;
+  close(): void {
+    this.#failure ??= new SynodError('UNAVAILABLE', 'the replica is closed');
   }
 
   #start(): Promise<number> {
     this.#next = undefined;
-    const running = this.#run().finally(() => {
-      this.#running = undefined;
-    });
-    this.#running = running;
-    return running;
+    return (this.#running = this.#run().finally(() => (this.#running = undefined)));
   }
 
   async #run(): Promise<number> {
     this.assertSound();
-    const { buffer, onHeld } = this.#ports;
-    const marks = [...this.#unheld].map((entry) => ({ entry, next: entry.next }));
-    this.#unheld.clear();
-    await this.#try(buffer.commit(), 'written');
-    await this.#try(buffer.flush(), 'synced');
+    const ends = Array.from(this.#changed, (log) => [log, log.progress.next] as const);
+    for (const { progress } of this.#changed) this.#rows.put(keys.progress(progress.number), encodeProgress(progress));
+    this.#changed.clear();
+    await this.#rows.commit().catch((error: unknown) => this.#onError(error, 'written'));
+    await this.#disk.flush().catch((error: unknown) => this.#onError(error, 'synced'));
     let slots = 0;
-    for (const { entry, next } of marks) {
-      if (next <= entry.held) continue;
-      slots += next - entry.held;
-      entry.held = next;
-      onHeld(entry);
+    for (const [log, next] of ends) {
+      if (next <= log.held) continue;
+      slots += next - log.held;
+      log.held = next;
+      this.#emit({ kind: 'held', log: log.progress.name, held: next });
     }
     return slots;
   }
 
-  async #try(work: Promise<void>, what: string): Promise<void> {
-    try {
-      await work;
-    } catch (error) {
-      const text = `the learner's store could not be ${what}: ${messageOf(error)}`;
-      const failure = new SynodError('DATA_LOSS', text, 'unknown', error);
-      // Another start does not repair damage, and the owner must know that.
-      this.fail(error instanceof StoreDamage ? error : failure);
-      throw failure;
-    }
+  #onError(error: unknown, what: string): never {
+    const failure = new SynodError(
+      'DATA_LOSS',
+      `the learner's replica could not be ${what}: ${messageOf(error)}`,
+      'unknown',
+      error,
+    );
+    // Another start does not repair damage, and the owner must know that.
+    this.fail(error instanceof ReplicaDamage ? error : failure);
+    throw failure;
   }
 }

@@ -5,16 +5,14 @@
  * Below the slot `next` of a log, entries are applied and can be read. Below `held`, they are on disk and survive a loss of power. Only
  * `held` may be reported to acceptors. Below `first`, entries are gone.
  */
+import type { Outcome } from '../kv/apply.ts';
 import type { Batch } from '../base/batch.ts';
 import type { Command, Entry } from '../machine/entry.ts';
 import type { Applied } from '../machine/sessions.ts';
 import type { Ballot } from '../paxos/ballot.ts';
 
-/** Slots between two digests of a log: digest k covers all slots below 256 · k. The same at all learners of a cluster. */
-export const CHECKPOINT_SLOTS = 256;
-
-/** The owner of a store. The disk id is generated at the first start and never changes. */
-export interface StoreIdentity {
+/** The owner of a replica. The disk id is generated at the first start and never changes. */
+export interface ReplicaIdentity {
   readonly cluster: string;
   readonly learner: string;
   readonly disk: string;
@@ -38,6 +36,8 @@ export interface LogProgress {
   readonly next: number;
   /** All slots below are durable. */
   readonly held: number;
+  /** The learner whose state this is a copy of, until others have confirmed it; otherwise 0. */
+  readonly source: number;
 }
 
 /** A log that is stopped at this learner. All others continue. */
@@ -72,8 +72,8 @@ export interface ReadLimits {
   readonly bytes: number;
 }
 
-/** What a command waits for before its changes may join the others: that those are saved, or more space on the disk. */
-export type Shortage = 'save' | 'space';
+/** What a state machine returned, or what a command has done to a store. */
+export type CommandResult = Uint8Array | Outcome;
 
 /** What a replica tells its listeners. */
 export type ReplicaEvent =
@@ -83,12 +83,10 @@ export type ReplicaEvent =
       readonly log: string;
       readonly slot: number;
       readonly command: Command;
-      readonly result: Uint8Array;
+      readonly result: CommandResult;
     }
   /** More of a log is durable. */
   | { readonly kind: 'held'; readonly log: string; readonly held: number }
-  /** A copy can be read in the place of a log. It is not saved yet. */
-  | { readonly kind: 'adopted'; readonly log: string }
   /** Damage has cost a state machine its entries below a slot. The log goes on. */
   | { readonly kind: 'dropped'; readonly log: string; readonly below: number }
   /** May come more than once for a log. */

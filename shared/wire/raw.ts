@@ -29,6 +29,7 @@ interface Method {
   readonly requestStream: boolean;
   readonly responseStream: boolean;
   readonly requestDeserialize: (bytes: Buffer) => unknown;
+  readonly keepsBytes?: true;
 }
 
 /** A method definition in the form of @grpc/grpc-js, for clients (`make…Request`) and for servers. */
@@ -77,7 +78,9 @@ function tolerant(method: Method): Method {
     ...method,
     requestDeserialize: (bytes) => {
       try {
-        return decodeRequest(method, bytes);
+        const request = decodeRequest(method, bytes);
+        if (method.keepsBytes === true) (request as WithBytes<object>).bytes = bytes;
+        return request;
       } catch (error) {
         return new SynodError(
           'INVALID_ARGUMENT',
@@ -116,6 +119,19 @@ export function answerDecoder<Res>(method: {
 function reason(error: unknown): string {
   const message = messageOf(error);
   return message.startsWith('Value is larger') ? 'a number is negative or not below 2^53' : message;
+}
+
+/** A request with the bytes from which it was decoded. One that came as JSON has none. */
+export type WithBytes<Request> = Request & { bytes?: Uint8Array };
+
+/** The same method, whose requests keep their bytes. */
+export function keepingBytes<M extends object, Request extends object>(
+  method: M & { readonly requestDeserialize: (bytes: Buffer) => Request },
+): Omit<M, 'requestDeserialize'> & {
+  readonly requestDeserialize: (bytes: Buffer) => WithBytes<Request>;
+  readonly keepsBytes: true;
+} {
+  return { ...method, keepsBytes: true };
 }
 
 /** In the place of an encoder or a decoder: the message stays bytes. */

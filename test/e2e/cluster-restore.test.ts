@@ -27,7 +27,7 @@ import { NO_CHANGE } from '../../shared/membership/successor.ts';
 import { openFolder, readFolder } from '../../shared/process/disk.ts';
 import { lockFolder } from '../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../shared/process/folder-lock.ts';
-import { openReplica, readLearnerStore } from '../../shared/replica/lmdb/open.ts';
+import { openReplica, readReplica } from '../../shared/replica/lmdb/open.ts';
 import { LmdbRows, WriteFailure } from '../../shared/replica/lmdb/rows.ts';
 import { keys } from '../../shared/replica/rows.ts';
 import { firstRevisionAfter } from '../../shared/kv/first-revision.ts';
@@ -38,7 +38,7 @@ import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-s
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { built, main, runToEnd } from '../support/cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { sessionTable } from '../support/session-table.ts';
 import { Cluster } from '../support/reconfiguring-cluster.ts';
 
@@ -130,7 +130,7 @@ describe('what is wrong is said, and nothing is written', () => {
       'a folder without a store',
       () => [join(root, 'empty'), ...whole().slice(1)],
       1,
-      "holds no learner's store: there is no data.mdb in it",
+      "holds no learner's replica: there is no data.mdb in it",
     ],
     ['no --into', () => [source, '--cluster', 'x', '--yes'], 2, '--into DIR is needed'],
     ['no --cluster', () => [source, '--into', into, '--yes'], 2, '--cluster ID is needed'],
@@ -302,7 +302,7 @@ describe('a restore', () => {
       expect(await readDiskIdentity(disk)).toMatchObject({ cluster: 'new-cluster', role: 'acceptor', id, begun: true });
       expect((await verifyJournal(disk)).verdict.kind).toBe('clean');
     }
-    const store = await readLearnerStore(join(into, 'learner-7'));
+    const store = await readReplica(join(into, 'learner-7'));
     expect(store.identity).toMatchObject({ cluster: 'new-cluster', learner: '7' });
     expect(store.identity.disk).not.toBe('ab'.repeat(16));
     expect(store.progress('orders')?.next).toBe(SLOTS);
@@ -432,7 +432,7 @@ describe('a restore', () => {
     });
     expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
     // An empty list takes its place, and knows how far revisions may have come. Two more slots record the restore.
-    const restored = await readLearnerStore(join(into, 'learner-2'));
+    const restored = await readReplica(join(into, 'learner-2'));
     const slots = restored.progress(list)?.next;
     await restored.close();
     expect(slots).toBe(5);
@@ -449,7 +449,7 @@ describe('a restore', () => {
     await applyAll(store, [{ log: '#5', first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
     await store.close();
     expect(await restore([...whole(), '--without', flag])).toMatchObject({ code: 0 });
-    const restored = await readLearnerStore(join(into, 'learner-2'));
+    const restored = await readReplica(join(into, 'learner-2'));
     const hasIt = restored.progress('#5') !== undefined;
     await restored.close();
     expect(hasIt).toBe(isRestored);
@@ -518,7 +518,7 @@ describe('a restore', () => {
       const { code, out } = await restore([...args, '--relist-stores']);
       expect([code, out]).toEqual([0, expect.stringMatching(/store-2 +\+10\nstore-10 +\+90/)]);
     }
-    const restored = await readLearnerStore(join(into, 'learner-2'));
+    const restored = await readReplica(join(into, 'learner-2'));
     const listed = restored.view(list, (rows) => decodeJson(stores.read(encodeJson({}), rows)));
     const past = restored.view(list, (rows) => decodeJson(rows.get(Buffer.from('~'))!) as { revision: number });
     const ends = [list, storeLog(2), storeLog(10)].map((log) => restored.progress(log)?.next);
@@ -541,7 +541,7 @@ describe('a restore', () => {
 
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
     const machineOf = (log: string) => (log === machineLog('retention') ? retention : undefined);
-    const other = await openMemoryStore(new MemoryDisk(), {
+    const other = await openMemoryReplica(new MemoryDisk(), {
       identity: { cluster: OLD, learner: '1', disk: 'cd'.repeat(16) },
       machineOf,
     });
@@ -575,7 +575,7 @@ describe('a restore', () => {
       err: expect.stringContaining('--without orders') as unknown,
     });
     expect(await restore([...whole(), '--without', 'orders'])).toMatchObject({ code: 0 });
-    const store = await readLearnerStore(join(into, 'learner-2'));
+    const store = await readReplica(join(into, 'learner-2'));
     expect([...store.logs()].map(({ log }) => log)).toEqual(['synod.probe.1', 'synod.machine.stores']);
     await store.close();
   });
@@ -616,7 +616,7 @@ describe('a restore', () => {
     // R7: nobody can tell whether this is the id of the old cluster.
     expect(await restore(whole())).toMatchObject({ code: 1, err: expect.stringContaining('--cluster new') as unknown });
     expect(await restore([source, '--into', into, '--cluster', 'new', '--yes'])).toMatchObject({ code: 0 });
-    const store = await readLearnerStore(join(into, 'learner-1'));
+    const store = await readReplica(join(into, 'learner-1'));
     expect(store.progress('orders')?.next).toBe(SLOTS);
     await store.close();
   });

@@ -97,13 +97,13 @@ const CASES: Readonly<Record<string, Case>> = {
     id: 2,
     of: 'learner',
     settings: { cluster: 'another' },
-    says: /^the learner's store belongs to learner 2 of cluster [0-9a-f]{32}; this is learner 2 of cluster another\. Give it/,
+    says: /^the learner's replica belongs to learner 2 of cluster [0-9a-f]{32}; this is learner 2 of cluster another\. Give it/,
   },
   'a learner on the volume of another learner': {
     role: 'learner',
     id: 1,
     of: 'learner',
-    says: /^the learner's store belongs to learner 2 of cluster/,
+    says: /^the learner's replica belongs to learner 2 of cluster/,
   },
   'a learner whose list is no list': {
     role: 'learner',

@@ -1,5 +1,5 @@
 /**
- * Every short history of one learner's store that carries named counters: it applies, pauses in a long command, saves, drops old entries,
+ * Every short history of one learner's replica that carries named counters: it applies, pauses in a long command, saves, drops old entries,
  * ends at any moment, loses a row, and takes copies from other learners. A state is reached again by doing its deeds again.
  */
 import { Batch } from '../../shared/base/batch.ts';
@@ -12,7 +12,7 @@ import type { CopyHeader } from '../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../shared/replica/pieces.ts';
 import { KINDS } from '../../shared/replica/rows.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
-import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { canonical } from './canonical.ts';
 import { onResult } from '../support/replica.ts';
 
@@ -50,7 +50,7 @@ interface Source {
 }
 
 const openStore = (disk: MemoryDisk): Promise<Replica> =>
-  openMemoryStore(disk, { identity: IDENTITY, machineOf: () => counters(1), checkpointSlots: BLOCK, saveSlots: 3 });
+  openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => counters(1), checkpointSlots: BLOCK, saveSlots: 3 });
 
 function* applying(store: Replica, slot: number): Generator<void, void> {
   const { entry } = SLOTS[slot] as (typeof SLOTS)[0];

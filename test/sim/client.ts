@@ -155,7 +155,7 @@ export class SimClient {
   #open(log: string, state: SessionState): void {
     state.isOpening = true;
     this.#host.onSession(state.client);
-    const entry = encodeEntry(sessionOpening(log, state.client));
+    const entry = encodeEntry(sessionOpening(state.client));
     this.#run(log, entry, this.#protocol, state.client, -1, 0, (slot) => {
       state.isOpening = false;
       state.session = slot;

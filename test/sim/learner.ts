@@ -21,7 +21,7 @@ import { Replica } from '../../shared/replica/replica.ts';
 import { atOnce } from '../../shared/kv/steps.ts';
 import { withStores } from '../../shared/kv/log.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
-import { MemoryDisk } from '../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk } from '../../services/local/embedded/memory-replica.ts';
 import { schedulerOn } from '../support/learner-ports.ts';
 import { onResult } from '../support/replica.ts';
 import type { SimAcceptor } from './acceptor.ts';

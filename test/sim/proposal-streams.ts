@@ -80,7 +80,7 @@ export class SimProposers implements Proposers {
     });
     toProposer(() => {
       lives = proposer.watchLife();
-      if (session === undefined) world.oracle.proposes(encodeEntry(sessionOpening(log, client)));
+      if (session === undefined) world.oracle.proposes(encodeEntry(sessionOpening(client)));
       stream.open((opened) => proposer.serve(opened));
       const protocol = Protocol.PROTOCOL_MULTI;
       stream.write({ hello: { header: LEARNER_HEADER, log, protocol, client: hello.key, session }, proposals: [] });

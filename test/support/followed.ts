@@ -7,7 +7,7 @@ import { COPY_LIMITS } from '../../services/learner/copy/copying.ts';
 import { CopySource } from '../../services/learner/copy/source.ts';
 import { StoppedLogs } from '../../services/learner/stopped.ts';
 import { Waiting } from '../../services/learner/waiting.ts';
-import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import type { Target } from '../../shared/backup/target.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
@@ -52,7 +52,7 @@ export class Followed {
   static async open(): Promise<Followed> {
     const identity = { cluster: 'followed', learner: '1', disk: 'ab' };
     const machineOf = withStores(machinesByLog(MACHINES));
-    return new Followed(await openMemoryStore(new MemoryDisk(), { identity, machineOf }));
+    return new Followed(await openMemoryReplica(new MemoryDisk(), { identity, machineOf }));
   }
 
   get revision(): number {

@@ -22,7 +22,7 @@ import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
 import { storeLog, withStores } from '../../shared/kv/log.ts';
-import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { silentLog } from './silent-log.ts';
 import { onResult } from './replica.ts';
 
@@ -72,7 +72,7 @@ export class StoreLog {
   /** A learner that starts with an empty disk. */
   async join(id: number): Promise<StoreLearner> {
     const identity = { cluster: 'test', learner: String(id), disk: 'ab' };
-    const store = await openMemoryStore(new MemoryDisk(), { identity, machineOf: withStores(() => undefined) });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity, machineOf: withStores(() => undefined) });
     const client = this.learners.length.toString(16).padStart(32, '0');
     const session = this.entries.length;
     this.entries.push(encodeEntry({ kind: 'open-session', client }));

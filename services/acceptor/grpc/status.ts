@@ -8,7 +8,7 @@ import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Host } from '../../../shared/host/host.ts';
 import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
+import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
 import { LOG_STATES } from '../../../shared/wire/codec/acceptor.ts';
 import { bytesOf, ID_BYTES, writeBallot, writeOrNone } from '../../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
@@ -145,10 +145,10 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     const lacking = slotsText(Math.max(log.floor, heldTo), log.highest);
     return `${lacking}: held by ${held} of ${wanted} learner disks`;
   }
-  const compared = `learners compare digests every ${String(CHECKPOINT_SLOTS)} slots`;
+  const compared = `learners compare digests every ${String(CHECKPOINT_SPACING.slots)} slots`;
   const agreedTo = log.holders.map((h) => h.agreed).sort((a, b) => b - a)[wanted - 1] ?? 0;
   // The slots since the last comparison are always kept; more than that, with one comparison under way, is worth a look.
-  return end - agreedTo < 2 * CHECKPOINT_SLOTS
+  return end - agreedTo < 2 * CHECKPOINT_SPACING.slots
     ? `${slots}: held by ${held} learner disks, dropped after the next comparison (${compared})`
     : `${slots}: held by ${held} learner disks, whose digests agree below slot ${agreedTo} only (${compared})`;
 }

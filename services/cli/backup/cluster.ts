@@ -7,7 +7,6 @@ import { rebuild } from '../../../shared/backup/restore.ts';
 import type { Rebuild } from '../../../shared/backup/restore.ts';
 import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
 import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
-import { readHead } from '../../../shared/kv/head.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
@@ -42,7 +41,7 @@ export async function restoreAsCluster(
       if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
         throw new SynodError('OUT_OF_RANGE', 'the store was deleted right after that revision: use --into-store');
       const stores = [...filled.ends.keys()].filter(isStoreLog);
-      const revisions = Object.fromEntries(stores.map((log) => [log, store.view(log, readHead).revision]));
+      const revisions = Object.fromEntries(stores.map((log) => [log, store.storeRevision(log)]));
       found = { time: isoTime(point.time), logs: Object.fromEntries(filled.ends), revisions };
       return { ...filled, reached };
     });

@@ -6,9 +6,9 @@ import { DEFAULT_STORE, isStoreLog, lastStoreIn } from '../../../shared/machine/
 import { SKIPPED_REVISIONS } from '../../../shared/kv/first-revision.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { UNSCANNED, WITHOUT_SCAN } from '../../../shared/replica/lmdb/scanned.ts';
-import { LOST_IDENTITY } from '../../../shared/replica/head.ts';
-import type { StoreIdentity } from '../../../shared/replica/types.ts';
+import { UNSCANNED, WITHOUT_SCAN } from '../../../shared/replica/lmdb/scannable.ts';
+import { LOST_IDENTITY } from '../../../shared/replica/identity.ts';
+import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { readLine } from '../io.ts';
@@ -90,11 +90,11 @@ function damagedIn({ store, ends }: Source): string[] {
 }
 
 /** R7: members of two clusters with one id would take one another for their own. */
-function refuseSame({ cluster }: RestoreOptions, identity: StoreIdentity): void {
+function refuseSame({ cluster }: RestoreOptions, identity: ReplicaIdentity): void {
   if (identity === LOST_IDENTITY && cluster !== 'new')
     throw new SynodError(
       'FAILED_PRECONDITION',
-      "the identity of the learner's store is damaged, so any id could be that of the old cluster. Give --cluster new",
+      "the identity of the learner's replica is damaged, so any id could be that of the old cluster. Give --cluster new",
     );
   if (cluster === identity.cluster)
     throw new SynodError(
@@ -130,7 +130,7 @@ function lastListed({ store, ends, relisted = [] }: Source): number {
   }
 }
 
-function holdings(folder: string, identity: StoreIdentity, { ends, disputed, relisted = [] }: Source): string[] {
+function holdings(folder: string, identity: ReplicaIdentity, { ends, disputed, relisted = [] }: Source): string[] {
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
   const stores = [...ends]
@@ -223,7 +223,7 @@ export function next(plan: Plan, learner: number): string[] {
   ];
 }
 
-function resultOf(plan: Plan, learner: number, from: StoreIdentity, source: Source): object {
+function resultOf(plan: Plan, learner: number, from: ReplicaIdentity, source: Source): object {
   const { into, cluster, configuration, acceptors, quorum } = plan;
   return { from, cluster, configuration, acceptors, quorum, learner, into, ...logsOf(source) };
 }

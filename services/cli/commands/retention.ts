@@ -5,7 +5,7 @@ import { sizeText } from '../../../shared/process/config/values.ts';
 import type { Retention, RetentionCommand, RetentionList, RetentionResult } from '../../../shared/machine/retention.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
+import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
 import { limitAfter, OK, parseNumber, parseSize, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { names } from '../../../shared/ops/configuration/words.ts';
@@ -161,6 +161,6 @@ export function keptText({ below, slots, bytes, ended = false }: Retention): str
     ...(bytes === undefined ? [] : [`the latest ${sizeText(bytes)}`]),
   ];
   if (limits.length === 0) return 'no limit; what was dropped earlier stays gone';
-  const more = `up to ${CHECKPOINT_SLOTS - 1} older slots may stay and can still be read`;
+  const more = `up to ${CHECKPOINT_SPACING.slots - 1} older slots may stay and can still be read`;
   return `learners keep only ${limits.join(', and of these ')}, but ${more}`;
 }

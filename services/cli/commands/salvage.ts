@@ -1,11 +1,18 @@
 /** `synodctl snapshot salvage DIR FILE`: what is sound of a store that is damaged at every learner, from the folder of a stopped one. */
 import { existsSync, rmSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
+import { STORE_SUM } from '../../../shared/machine/row-sum.ts';
+import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
+import { LOST_IDENTITY, readIdentity } from '../../../shared/replica/identity.ts';
+import { OfflineDisk } from '../../../shared/replica/lmdb/offline.ts';
+import { LogNumbers } from '../../../shared/replica/log-numbers.ts';
+import { Rows } from '../../../shared/replica/rows.ts';
+import type { Salvaged } from '../restore/salvaged.ts';
+import { OldSalvage } from '../restore/upgrade/salvage.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { keepingOwner } from '../../../shared/replica/lmdb/lock-file.ts';
-import { requireScannable, ScannedRows } from '../../../shared/replica/lmdb/scanned.ts';
-import { LOST_IDENTITY, readIdentity, readLogs } from '../../../shared/replica/head.ts';
-import type { StoreIdentity } from '../../../shared/replica/types.ts';
+import { requireScannable } from '../../../shared/replica/lmdb/scannable.ts';
+import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
 import { storeLog, storeNumber } from '../../../shared/kv/log.ts';
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -23,9 +30,9 @@ export interface SalvageOptions {
   readonly json?: boolean;
 }
 
-interface Report extends Pick<Salvage, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
+interface Report extends Pick<Salvaged, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
   /** Whose folder it is; null if its identity is lost. */
-  readonly from: StoreIdentity | null;
+  readonly from: ReplicaIdentity | null;
   readonly file: string;
   readonly bytes: number;
   readonly log: string;
@@ -58,25 +65,27 @@ export async function salvageStore(folder: string, file: string, options: Salvag
 
 async function salvage(folder: string, log: string, file: string, io: Io): Promise<Report> {
   const isDisputed = disputedIn(folder).some(([each]) => each === log);
-  const rows = keepingOwner(folder, () => new ScannedRows(folder));
+  const disk = keepingOwner(folder, () => new OfflineDisk(folder, true));
   try {
     requireScannable(folder, REMEDY);
-    if (!rows.hasChecksums)
+    if (!disk.hasChecksums)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `Synod 0.1.0 made ${folder} without checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
       );
-    const { logs, unnamed } = readLogs(rows);
+    const [rows, unnamed] = [new Rows(disk), [] as number[]];
+    const all = new LogNumbers(rows).readLogs(CHECKPOINT_SPACING.slots, (number) => unnamed.push(number));
+    const logs = new Map(all.map((progress) => [progress.name, progress]));
     const entry = logs.get(log);
-    if (entry === undefined || entry.stopped !== undefined) {
+    if (entry === undefined) {
       const others = [...logs.keys()].flatMap((each) => (each === log ? [] : (storeNumber(each) ?? [])));
-      const isDamaged = entry !== undefined || unnamed.length > 0;
+      const isDamaged = unnamed.length > 0;
       throw new SynodError(
         'NOT_FOUND',
         `${folder} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}`,
       );
     }
-    const found = new Salvage(rows, entry);
+    const found = entry.sum.version === STORE_SUM ? new Salvage(disk, entry) : new OldSalvage(disk, entry);
     const bytes = await saveRecords(found.records(), file, io);
     const { revision, saved, skipped, damagedRows, isWhole, auth } = found;
     const doubts = { isDisputed, unnamedLogs: unnamed.length };
@@ -97,7 +106,7 @@ async function salvage(folder: string, log: string, file: string, io: Io): Promi
       skipped,
     };
   } finally {
-    await rows.close();
+    await disk.close();
   }
 }
 

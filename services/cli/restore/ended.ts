@@ -58,7 +58,7 @@ function reasonOf(signal: string, said: string, { folder, remedy }: Work): Synod
   if (ENDED_BY_LMDB.has(signal))
     return new SynodError(
       'DATA_LOSS',
-      `the learner's store in ${folder} most likely has a damaged page: the process that read it ended with ${signal}. ${remedy}`,
+      `the learner's replica in ${folder} most likely has a damaged page: the process that read it ended with ${signal}. ${remedy}`,
     );
   return new SynodError(
     'UNAVAILABLE',

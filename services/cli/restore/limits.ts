@@ -7,7 +7,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
+import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
 import { restoreBallot } from './revisions.ts';
 
 /** Where the logs end after `dropLimitCommands`. */
@@ -23,12 +23,11 @@ export function dropLimitCommands(store: Replica, ends: ReadonlyMap<string, numb
   const below = nextDigest(first);
   const batch = Batch.of(Array.from({ length: below - first }, () => encodeEntry({ kind: 'no-op' })));
   for (const _pause of store.apply({ log, first, ballot: restoreBallot(), batch }));
-  for (const _pause of store.saveSessions(log));
   store.keep(log, { below });
   if (store.progress(log)?.first !== below)
     throw new SynodError('INTERNAL', `log "${log}" does not begin at slot ${below}, as it should`, 'none');
 }
 
 function nextDigest(slot: number): number {
-  return slot - (slot % CHECKPOINT_SLOTS) + CHECKPOINT_SLOTS;
+  return slot - (slot % CHECKPOINT_SPACING.slots) + CHECKPOINT_SPACING.slots;
 }

@@ -3,6 +3,7 @@
  * install (`shared/kv/install.ts`), in two more entries of its log.
  */
 import { randomBytes } from 'node:crypto';
+import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -11,9 +12,6 @@ import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { readHead } from '../../../shared/kv/head.ts';
-import { STORE_VERSION } from '../../../shared/kv/machine.ts';
-import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 
 /** One opens a session, the other holds the command. */
 const ENTRIES = 2;
@@ -23,7 +21,7 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
   return new Map([...ends].map(([log, end]) => [log, isStoreLog(log) ? end + ENTRIES : end]));
 }
 
-/** `store` must know the state machine of stores. `ends`: where its logs end now. `reached`: see `Filled`. */
+/** `ends` says where the logs end now. For `reached`, see `Filled`. */
 export function skipRevisions(
   store: Replica,
   ends: ReadonlyMap<string, number>,
@@ -31,15 +29,14 @@ export function skipRevisions(
 ): void {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
-    const { revision } = store.view(log, readHead);
+    const revision = store.storeRevision(log);
     const later = reached?.get(log);
     const requests = [
-      ...(later === undefined ? [] : [{ request: { $case: 'begin', value: BigInt(later) } } as const]),
-      { request: { $case: 'install', value: { unixMs: BigInt(Date.now()) } } } as const,
+      ...(later === undefined ? [] : [encodeRequest({ request: { $case: 'begin', value: BigInt(later) } })]),
+      encodeRequest({ request: { $case: 'skipRevisions', value: {} } }),
     ];
-    const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
-    appendCommands(store, log, first, [payload]);
-    if (store.view(log, readHead).compacted <= revision)
+    appendCommands(store, log, first, [encodeCommand({ unixMs: BigInt(Date.now()) }, requests)]);
+    if (store.storeRevision(log) <= revision)
       throw new SynodError('INTERNAL', `the store of log "${log}" is still at revision ${revision}`, 'none');
   }
 }

@@ -1,244 +1,205 @@
 /**
- * What is intact of a damaged store, as the records of a snapshot. A store keeps the state of a key twice: in the row of the key, and in its
- * newest event. A key is taken only if both are intact and agree. Either alone could be outdated, because the newer one is what was lost.
+ * What is intact of a damaged store, as the records of a snapshot. A key is taken from its newest event. If that one is damaged, an
+ * older one would be outdated, so the key is left out. The damaged row usually still shows which key that is, in two ways: by the
+ * name in it, and by the event that it replaced.
  */
+import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
-import { RowSum } from '../../../shared/machine/row-sum.ts';
-import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
-import type { Row } from '../../../shared/machine/state-machine.ts';
-import type { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
-import type { LogEntry } from '../../../shared/replica/head.ts';
-import { keys, KINDS, logInKey, PREFIX_BYTES } from '../../../shared/replica/rows.ts';
-import { bankOf, storedKey } from '../../../shared/kv/banks.ts';
-import { readHead } from '../../../shared/kv/head.ts';
-import { leaseOf } from '../../../shared/kv/leases.ts';
-import { markOver } from '../../../shared/kv/marks.ts';
-import { readRights, ROOT } from '../../../shared/kv/rights.ts';
-import { idIn, KIND, readEvent, readKey, readMark, rowKeys } from '../../../shared/kv/rows.ts';
-import type { KeyState, Mark, Place } from '../../../shared/kv/rows.ts';
+import { ALL_KEYS, keyToBytes, keyToText } from '../../../shared/kv/bounds.ts';
+import { decodeEvent, isBefore, placeIn } from '../../../shared/kv/events.ts';
+import type { Event, KeyState, Place } from '../../../shared/kv/events.ts';
+import { Generation } from '../../../shared/kv/generation.ts';
+import { decodeHead, newHead } from '../../../shared/kv/head.ts';
+import type { Head } from '../../../shared/kv/head.ts';
+import { keyValueOf } from '../../../shared/kv/key-values.ts';
+import { COMMON, generationIn, KIND, kindIn, REST_AT } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { rowKeyOf } from '../../../shared/kv/trie.ts';
+import { RowSum, STORE_SUM } from '../../../shared/machine/row-sum.ts';
+import { checksumIn, isIntact, unseal } from '../../../shared/replica/checksums.ts';
+import { KINDS, logInKey, PREFIX_BYTES } from '../../../shared/replica/keys.ts';
+import type { OfflineDisk } from '../../../shared/replica/lmdb/offline.ts';
+import type { Progress } from '../../../shared/replica/progress.ts';
+import { Rows } from '../../../shared/replica/rows.ts';
+import { ReplicaStoreRows } from '../../../shared/replica/store-rows.ts';
+import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { showName } from '../../../shared/ops/text.ts';
 import { leaseText } from '../../../shared/ops/values.ts';
-import { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { showKey } from '../store/shown.ts';
+import { DAMAGED_ROW, Salvaged } from './salvaged.ts';
 
-export interface Skipped {
-  readonly kind: 'key' | 'lease' | 'role' | 'user' | 'grant';
-  readonly name: string;
-  readonly why: string;
+interface FoundRow {
+  /** The whole key, and the key within the store. */
+  readonly stored: Uint8Array;
+  readonly key: Uint8Array;
+  /** It may be wrong unless the row has a checksum. */
+  readonly value: Uint8Array;
+  readonly checksum: number | undefined;
 }
 
-/** What the rows say of one key. */
-interface Traces {
-  /** By its own row, if that is intact. */
-  state?: KeyState;
-  /** Of its intact events. */
-  newest?: Place;
-  isGone?: true;
+/** What a damaged event seems to say. */
+interface Doubt extends Place {
+  readonly claim: { readonly key: string; readonly before: Place } | undefined;
 }
 
-/** The checksum covers the name, too. */
-const DAMAGED_ROW = 'its row is damaged, and perhaps this name';
+const UNKNOWN_KEY = 'its key cannot be told, so one key that was last changed before may be outdated or deleted';
 
-export class Salvage {
-  /** These two are complete once all `records` are read. */
-  readonly skipped: Skipped[] = [];
-  readonly saved = { keys: 0, leases: 0, roles: 0, users: 0 };
-  /** Of keys, history and all else that is the state of the store. */
-  damagedRows = 0;
-  /** The intact rows have the fingerprint that was saved with them: none is missing or outdated. */
-  readonly isWhole: boolean;
-  readonly revision: number;
-  /** Whether users had to log in; null if that may be lost. */
-  readonly auth: boolean | null;
-  readonly #rows: LmdbRows;
-  readonly #log: number;
-  readonly #isUpper: boolean;
-  /** By `textOf` the key. */
-  readonly #traces = new Map<string, Traces>();
-  /** Intact rows by `textOf` their keys: head, rights, leases, users, roles, the trie, and the events that a lookup misses. */
-  readonly #kept = new Map<string, Uint8Array>();
-  readonly #view = { get: (key: Uint8Array) => this.#kept.get(textOf(key)), range: () => [] };
-  /** They are kept twice as well: in rows of their own, and in the head while they matter. */
-  readonly #marks: readonly Mark[];
-  #lastEvent = 0;
+export class Salvage extends Salvaged {
+  readonly #live: Generation;
+  /** The damaged events that no intact one has replaced, by their places. */
+  readonly #doubts = new Map<string, Doubt>();
+  /** Intact events that a lookup misses, because a damaged key misleads the search. */
+  readonly #unreachable = new Map<string, Event>();
 
-  /** Reads the whole file: a search would end at a key that has changed, and miss the intact rows behind it. */
-  constructor(rows: LmdbRows, { number, sum }: LogEntry) {
-    this.#rows = rows;
-    this.#log = number;
-    this.#isUpper = isUpperLive(rowsOf(rows, number));
-    const found = new RowSum(sum.version);
-    for (const row of rowsOf(rows, number)) {
-      const { key, isUpper = this.#isUpper } = bankOf(row.key);
-      const isSound = row.value.length > 0;
-      if (isSound) found.add(row);
-      else this.damagedRows++;
-      if (isUpper !== this.#isUpper) continue;
-      if (isSound) this.#addSound(key, row.value);
-      else this.#addDamaged(key);
+  /** It reads the whole file, because a search would end at a key that has changed, and miss the intact rows behind it. */
+  constructor(disk: OfflineDisk, log: Progress) {
+    super();
+    const head = findHead(rowsOf(disk, log));
+    this.#live = new Generation(new ReplicaStoreRows(new Rows(disk), log), head.generation);
+    const sum = new RowSum(STORE_SUM);
+    let hasLogin = false;
+    for (const row of rowsOf(disk, log)) {
+      const { key, value, checksum } = row;
+      const isLive = generationIn(key) === head.generation;
+      const place = isLive && kindIn(key) === KIND.event ? placeIn(key) : undefined;
+      // A command that had not ended may have left these.
+      if (checksum !== undefined && place !== undefined && place.revision > head.revision) continue;
+      if (checksum === undefined) this.damagedRows++;
+      else sum.countChecksum(checksum, 1);
+      if (place !== undefined) this.#addEvent(disk, row, place, head);
+      else if (isLive && checksum === undefined) this.#addDamaged(key);
+      else if (isLive) this.#live.loadRow(key, value);
+      hasLogin ||= isLive && checksum !== undefined && kindIn(key) === KIND.login;
     }
-    this.#addLongKeys();
-    this.isWhole = found.equals(sum);
-    const { revision, marks } = readHead(this.#view);
-    this.#marks = [...marks, ...[...this.#keptOf(KIND.mark)].map(({ value }) => readMark(value))];
-    this.revision = Math.max(revision, this.#lastEvent, this.#marks.at(-1)?.revision ?? 0);
-    this.auth = this.isWhole || this.#view.get(rowKeys.rights) !== undefined ? readRights(this.#view).isOn : null;
+    if (head.revision < Infinity) this.#noteGap(head.revision + 1, head);
+    this.revision = Math.max(1, head.revision < Infinity ? head.revision : this.revision);
+    this.isWhole = sum.equals(log.sum);
+    this.auth = this.isWhole || hasLogin ? this.#live.users.isOn : null;
   }
 
-  #addSound(key: Uint8Array, value: Uint8Array): void {
-    const [kind] = key;
-    if (kind === KIND.key) this.#tracesOf(key.subarray(1)).state = readKey(value);
-    else if (kind === KIND.deleted) {
-      const traces = this.#tracesOf(key.subarray(1));
-      traces.state ??= readKey(value);
-      traces.isGone = true;
-    } else if (kind === KIND.gone) this.#tracesOf(key.subarray(1)).isGone = true;
-    else if (kind === KIND.event) {
-      const { revision, sub, key: name } = readEvent(value);
-      const traces = this.#tracesOf(name);
-      if (traces.newest === undefined || compare({ revision, sub }, traces.newest) > 0)
-        traces.newest = { revision, sub };
-      this.#lastEvent = Math.max(this.#lastEvent, revision);
-      if (this.#lookUp(key) === undefined) this.#kept.set(textOf(key), value);
-    } else if (kind !== KIND.due && kind !== KIND.attached) this.#kept.set(textOf(key), value);
+  *records(): Generator<Recorded, void, undefined> {
+    const { leases, users, index } = this.#live;
+    yield { $case: 'origin', value: { revision: BigInt(this.revision), auth: this.auth ?? true } };
+    for (const { id, ttl } of leases.all()) {
+      this.saved.leases++;
+      // A restore gives every lease its whole time anyway.
+      yield { $case: 'lease', value: { id, grantedTtl: BigInt(ttl), ttl: BigInt(ttl) } };
+    }
+    for (const name of users.names('role')) {
+      this.saved.roles++;
+      yield { $case: 'role', value: users.role(name) as Role };
+    }
+    for (const name of users.names('user')) {
+      this.saved.users++;
+      yield {
+        $case: 'user',
+        value: this.withSoundRoles(users.user(name) as User, (role) => users.role(role) !== undefined),
+      };
+    }
+    const newest: [string, KeyState][] = [];
+    index.scan(ALL_KEYS, Infinity, (key, entry) => void newest.push([key, index.stateOf(entry)]));
+    const outdated = this.#skipOutdated(newest);
+    for (const [key, state] of newest) {
+      if (state.version === 0 || outdated.has(key)) continue;
+      // Without its lease, the key would never end.
+      if (state.lease !== 0n && !leases.has(state.lease)) {
+        this.skip('key', showKey(keyToBytes(key)), `its lease ${leaseText(state.lease)} is lost`);
+        continue;
+      }
+      this.saved.keys++;
+      yield {
+        $case: 'key',
+        value: keyValueOf(this.#unreachable.get(nameOf(state)) ?? this.#live.events.require(state)),
+      };
+    }
   }
 
-  /** Their rows do not have their whole names, but their events do. */
-  #addLongKeys(): void {
-    for (const [text, traces] of this.#traces) {
-      if (text.length < KEY_BYTES_MAX) continue;
-      const [present, deleted] = [rowKeys.key, rowKeys.deleted].map((of) =>
-        this.#view.get(rowKeyOf(of(bytesOf(text)))),
-      );
-      const row = present ?? deleted;
-      if (row !== undefined) traces.state = readKey(row);
-      if (deleted !== undefined) traces.isGone = true;
+  #addEvent(disk: OfflineDisk, { stored, key, value, checksum }: FoundRow, place: Place, head: Head): void {
+    if (checksum === undefined) {
+      this.#doubts.set(nameOf(place), { ...place, claim: claimOf(place, value) });
+      // The revision in its key may be what is damaged.
+      if (place.revision === this.revision + 1) this.revision++;
+      return;
     }
+    const event = decodeEvent(place, value);
+    this.#noteGap(place.revision, head);
+    this.revision = Math.max(this.revision, place.revision);
+    this.#doubts.delete(nameOf(event.before));
+    this.#live.loadRow(key, value);
+    if (disk.get(stored) === undefined) this.#unreachable.set(nameOf(place), event);
+  }
+
+  /** Every revision since the last compaction has at least one event. */
+  #noteGap(next: number, { compacted }: Head): void {
+    const first = Math.max(this.revision, compacted) + 1;
+    if (first < next)
+      this.skip('change', `at revision ${first}${first + 1 < next ? ` and up to ${next - 1}` : ''}`, UNKNOWN_KEY);
   }
 
   #addDamaged(key: Uint8Array): void {
-    const [kind, rest] = [key[0], key.subarray(1)];
-    if (kind === KIND.key || kind === KIND.deleted) this.#tracesOf(rest);
-    if (kind === KIND.user) this.#skip('user', showName(decodeText(rest)), DAMAGED_ROW);
-    if (kind === KIND.role) this.#skip('role', showName(decodeText(rest)), DAMAGED_ROW);
-    if (kind === KIND.lease && rest.length === 8) this.#skip('lease', leaseText(idIn(key)), DAMAGED_ROW);
+    const name = showName(decodeText(key.subarray(REST_AT)));
+    if (kindIn(key) === KIND.user) this.skip('user', name, DAMAGED_ROW);
+    if (kindIn(key) === KIND.role) this.skip('role', name, DAMAGED_ROW);
+    if (kindIn(key) === KIND.leases) this.skip('lease', 'ids unknown', 'a row of up to 64 leases is damaged');
   }
 
-  /** In the order of a snapshot. Call it once. */
-  *records(): Generator<Recorded, void, undefined> {
-    yield { $case: 'origin', value: { revision: BigInt(this.revision), auth: this.auth ?? true } };
-    for (const { key } of this.#keptOf(KIND.lease)) {
-      const lease = leaseOf(this.#view, idIn(key));
-      if (lease === undefined) continue;
-      this.saved.leases++;
-      // A restore gives every lease its whole time anyway.
-      yield { $case: 'lease', value: { id: idIn(key), grantedTtl: BigInt(lease.ttl), ttl: BigInt(lease.ttl) } };
-    }
-    for (const { value } of this.#keptOf(KIND.role)) {
-      this.saved.roles++;
-      yield { $case: 'role', value: Role.decode(value) };
-    }
-    for (const { value } of this.#keptOf(KIND.user)) {
-      this.saved.users++;
-      yield { $case: 'user', value: this.#withSoundRoles(User.decode(value)) };
-    }
-    for (const text of [...this.#traces.keys()].sort()) {
-      const record = this.#recordOf(bytesOf(text));
-      if (typeof record === 'string') this.#skip('key', showKey(bytesOf(text)), record);
-      if (typeof record !== 'object') continue;
-      this.saved.keys++;
-      yield record;
-    }
-  }
-
-  /** A role that is added later under the name of a lost one may have other permissions. */
-  #withSoundRoles(user: User): User {
-    const lost = user.roles.filter((role) => role !== ROOT && this.#view.get(rowKeys.role(role)) === undefined);
-    for (const role of lost)
-      this.#skip('grant', `of role ${showName(role)} to ${showName(decodeText(user.name))}`, 'the role is lost');
-    return { ...user, roles: user.roles.filter((role) => !lost.includes(role)) };
-  }
-
-  /** A text says why the key is skipped; undefined if it was deleted. */
-  #recordOf(key: Uint8Array): Recorded | string | undefined {
-    const { state, newest, isGone } = this.#tracesOf(key);
-    if (state === undefined)
-      return newest === undefined
-        ? DAMAGED_ROW
-        : 'its row is damaged or missing, so it may have been changed or deleted';
-    const isOutdated = newest !== undefined && compare(newest, state) > 0;
-    const isDeleted = state.version === 0 || markOver(this.#marks, key, state) !== undefined;
-    if (isDeleted && !isOutdated) return undefined;
-    if (isOutdated || isGone === true) return 'its rows contradict one another';
-    const place = rowKeys.event(state);
-    const row = this.#view.get(place) ?? this.#lookUp(place);
-    const event = row === undefined ? undefined : readEvent(row);
-    if (event === undefined || compare(event, state) !== 0 || textOf(event.key) !== textOf(key))
-      return 'its value is damaged or missing';
-    const { value, lease, create, revision, version } = event;
-    // Without its lease it would never end.
-    if (lease !== 0n && leaseOf(this.#view, lease) === undefined)
-      return `its lease ${leaseText(lease)} is lost or has ended`;
-    const numbers = { createRevision: BigInt(create), modRevision: BigInt(revision), version: BigInt(version) };
-    return { $case: 'key', value: { key, value, lease, ...numbers } };
-  }
-
-  /** Undefined unless a search finds the row, and it is intact. */
-  #lookUp(key: Uint8Array): Uint8Array | undefined {
-    const value = this.#rows.get(keys.machine(this.#log, storedKey(key, this.#isUpper)));
-    return value?.length === 0 ? undefined : value;
-  }
-
-  *#keptOf(kind: number): Iterable<{ key: Uint8Array; value: Uint8Array }> {
-    for (const [text, value] of this.#kept) if (text.charCodeAt(0) === kind) yield { key: bytesOf(text), value };
-  }
-
-  #tracesOf(key: Uint8Array): Traces {
-    const text = textOf(key);
-    return this.#traces.getOrInsert(text, {});
-  }
-
-  #skip(kind: Skipped['kind'], name: string, why: string): void {
-    this.skipped.push({ kind, name, why });
-  }
-}
-
-/** The rows of one store. A damaged one has no value. */
-function* rowsOf(rows: LmdbRows, log: number): Iterable<Row> {
-  for (const { key, value } of rows.all())
-    if (key.length > PREFIX_BYTES && key[0] === KINDS.machine && logInKey(key) === log)
-      yield { key: key.subarray(PREFIX_BYTES), value };
-}
-
-/** The head says which bank is live. Without it, that is known only if the other one is empty. */
-function isUpperLive(rows: Iterable<Row>): boolean {
-  const banks = new Set<boolean | undefined>();
-  for (const { key, value } of rows) {
-    if (value.length === 0) continue;
-    if (key[0] === KIND.head) return readHead({ get: () => value, range: () => [] }).isUpper;
-    banks.add(bankOf(key).isUpper);
-  }
-  if (banks.has(true) && banks.has(false))
-    throw new SynodError(
-      'DATA_LOSS',
-      'this store holds two states, because of an install, and the row that says which one counts is damaged: try the folder of another learner',
-      'none',
+  /** Reports and returns the keys whose newest event may be a damaged one. */
+  #skipOutdated(newest: readonly (readonly [string, KeyState])[]): Set<string> {
+    const replaced = new Set(Array.from(this.#doubts.values(), ({ claim }) => claim && nameOf(claim.before)));
+    const keyAt = new Map(
+      newest.filter(([, state]) => replaced.has(nameOf(state))).map(([key, state]) => [nameOf(state), key]),
     );
-  return banks.has(true);
+    const outdated = new Set<string>();
+    for (const doubt of this.#doubts.values()) {
+      const { claim } = doubt;
+      const [named, byPlace] = [claim && this.#live.index.get(claim.key), claim && keyAt.get(nameOf(claim.before))];
+      if (byPlace !== undefined) outdated.add(byPlace);
+      if (claim !== undefined && (named === undefined ? byPlace === undefined : isBefore(named, doubt)))
+        outdated.add(claim.key);
+      if (claim === undefined) this.skip('change', `at revision ${doubt.revision}`, UNKNOWN_KEY);
+    }
+    for (const key of [...outdated].sort())
+      this.skip('key', showKey(keyToBytes(key)), 'its last change is damaged, and perhaps this name');
+    return outdated;
+  }
 }
 
-function compare(a: Place, b: Place): number {
-  return a.revision - b.revision || a.sub - b.sub;
+function* rowsOf(disk: OfflineDisk, { number }: Progress): Iterable<FoundRow> {
+  for (const { key, value } of disk.all())
+    if (key.length >= PREFIX_BYTES + REST_AT && key[0] === KINDS.store && logInKey(key) === number) {
+      const checksum = isIntact(key, value) ? checksumIn(key, value) : undefined;
+      yield {
+        stored: key,
+        key: key.slice(PREFIX_BYTES),
+        value: value.length < 4 ? new Uint8Array(0) : copyOf(unseal(value)),
+        checksum,
+      };
+    }
 }
 
-/** One character for each byte, so that texts sort as keys do. */
-function textOf(key: Uint8Array): string {
-  return Buffer.from(key).toString('latin1');
+/** The head says which generation is live. Without it, that is known only if there is just one, and all its events count. */
+function findHead(rows: Iterable<FoundRow>): Head {
+  const generations = new Set<number>();
+  for (const { key, value, checksum } of rows) {
+    if (checksum === undefined) continue;
+    if (generationIn(key) !== COMMON) generations.add(generationIn(key));
+    else if (kindIn(key) === KIND.head) return decodeHead(value);
+  }
+  const [generation = 1, other] = generations;
+  if (other === undefined) return { ...newHead(), generation, revision: Infinity, compacted: Infinity };
+  const text = 'this store holds two states, because of an install, and the row that says which one counts is damaged';
+  throw new SynodError('DATA_LOSS', `${text}: try the folder of another learner`, 'none');
 }
 
-function bytesOf(text: string): Uint8Array {
-  return Buffer.from(text, 'latin1');
+function claimOf(place: Place, row: Uint8Array): Doubt['claim'] {
+  try {
+    const { key, before } = decodeEvent(place, row);
+    return key.length === 0 ? undefined : { key: keyToText(key), before };
+  } catch {
+    return undefined;
+  }
+}
+
+function nameOf({ revision, sub }: Place): string {
+  return `${revision} ${sub}`;
 }

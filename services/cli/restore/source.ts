@@ -6,8 +6,8 @@ import { DISPUTED } from '../../../shared/process/disputed.ts';
 import type { Disputed } from '../../../shared/process/disputed.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
 import { readList } from '../../../shared/process/kept-list.ts';
-import { requireStoreIn } from '../../../shared/replica/lmdb/files.ts';
-import { asLeftOut, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { requireReplicaIn } from '../../../shared/replica/lmdb/files.ts';
+import { asLeftOut, readReplica } from '../../../shared/replica/lmdb/open.ts';
 import { lockToRead } from '../../../shared/process/folder-lock.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -35,7 +35,7 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
   const lock = await holdFolder(folder);
   try {
     const disputed = disputedIn(folder);
-    const store = await readLearnerStore(folder, without);
+    const store = await readReplica(folder, without);
     await requireKnown(store, options.without ?? []);
     const ends = new Map(
       [...store.logs()]
@@ -69,7 +69,7 @@ export async function holdFolder(folder: string): ReturnType<typeof lockToRead> 
     );
   requireComplete(folder);
   // Before the lock, which would leave a trace in a folder that is none of ours.
-  requireStoreIn(folder);
+  requireReplicaIn(folder);
   return lockToRead(folder);
 }
 

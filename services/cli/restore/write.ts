@@ -5,6 +5,11 @@
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
+import { atOnce } from '../../../shared/kv/steps.ts';
+import type { CopiedRow } from '../../../shared/replica/copies.ts';
+import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
+import { KINDS } from '../../../shared/replica/keys.ts';
+import { decodeProgress, encodeProgress } from '../../../shared/replica/progress.ts';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
@@ -31,15 +36,11 @@ import { isIncomplete, makeFolder, replaceFile } from '../../../shared/process/f
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../../shared/process/folder-lock.ts';
 import { fillAndClose } from '../../../shared/replica/lmdb/fill.ts';
-import { WriteFailure } from '../../../shared/replica/lmdb/rows.ts';
+import { WriteFailure } from '../../../shared/replica/lmdb/disk.ts';
 import { asLeftOut, openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
-import type { CopiedRow } from '../../../shared/replica/pieces.ts';
-import { readState, writeState } from '../../../shared/replica/head.ts';
-import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import type { StoreIdentity } from '../../../shared/replica/types.ts';
-import { withStores } from '../../../shared/kv/log.ts';
+import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
 import type { Io } from '../io.ts';
 import { dropLimitCommands, endsAfterDropping } from './limits.ts';
 import { endsAfterMarking, markRestored } from './mark.ts';
@@ -54,6 +55,7 @@ import { shellName } from '../../../shared/ops/text.ts';
 const LOCAL_ID = /^[0-9a-f]{32}$/;
 const CLUSTER_FILE = 'cluster.json';
 const PART_BYTES = 1024 * 1024;
+const UNSAVED_BYTES = 16 * PART_BYTES;
 
 /** What the learner of the new cluster holds. */
 export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted'> {
@@ -61,8 +63,8 @@ export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted'> {
   readonly reached?: ReadonlyMap<string, number>;
 }
 
-/** Makes the learner's store in its empty folder, puts the logs into it, and closes it. */
-export type Fill = (folder: string, identity: StoreIdentity) => Promise<Filled>;
+/** Makes the learner's replica in its empty folder, puts the logs into it, and closes it. */
+export type Fill = (folder: string, identity: ReplicaIdentity) => Promise<Filled>;
 
 /**
  * Makes the folders of all acceptors and of the learner. Every folder is held until all is done, so that nobody else writes or starts
@@ -136,11 +138,11 @@ export function isLocal({ cluster, acceptors, quorum }: Plan, learner: number): 
 /** The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew. */
 async function finishLearner(
   folder: string,
-  identity: StoreIdentity,
+  identity: ReplicaIdentity,
   { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
   { ends, relisted, reached }: Filled,
 ): Promise<void> {
-  const machineOf = withStores(machinesByLog(MACHINES));
+  const machineOf = machinesByLog(MACHINES);
   await fillAndClose(await openReplica({ folder, identity, machineOf }), async (store) => {
     store.known.keepRoster(disks);
     for (const [id, memory] of remembered) store.known.remember(id, memory);
@@ -188,8 +190,7 @@ async function copyLog(source: Source, to: Replica, log: string, end: number): P
   if (from.progress(log)?.first !== 0 || log.startsWith(MACHINE_LOG_PREFIX)) return copyRows(source, to, log);
   for (let at = 0; at < end;) {
     for (const chosen of from.readBatches(log, at, end, PART_BYTES)) {
-      // Only commands of a state machine take more than one step.
-      to.apply(chosen).next();
+      atOnce(to.apply(chosen));
       at = chosen.first + chosen.batch.count;
     }
     await to.save();
@@ -198,7 +199,7 @@ async function copyLog(source: Source, to: Replica, log: string, end: number): P
   if (digest === undefined || wanted === undefined || !bytesEqual(digest, wanted))
     throw new SynodError(
       'DATA_LOSS',
-      `the entries of log "${log}" are not those that its digest was made of: the learner's store is damaged`,
+      `the entries of log "${log}" are not those that its digest was made of: the learner's replica is damaged`,
     );
 }
 
@@ -217,11 +218,16 @@ export async function copyRows(
   try {
     // These rows get a new fingerprint, which would hide their damage.
     if (isRetention) store.requireWhole(log);
-    const rows = isRetention ? withinEnds([...source.rows], ends) : source.rows;
-    for (const part of inParts(rows, PART_BYTES)) await target.add(part);
-    await target.finish();
+    const rows = isRetention ? withinEnds([...source.rows()], ends) : source.rows();
+    for (const part of inParts(rows, PART_BYTES)) {
+      target.add(part);
+      if (to.unsavedBytes >= UNSAVED_BYTES) await to.save();
+    }
+    atOnce(target.verify());
+    to.adopt(target);
+    await to.save();
   } finally {
-    target.close();
+    to.abandon(target);
     source.close();
   }
 }
@@ -231,7 +237,9 @@ export async function copyRows(
  * these slots get new values, which nobody wants to drop.
  */
 function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number>): CopiedRow[] {
-  const states = rows.flatMap(({ kind, value }) => (kind === KINDS.state ? (readState(0, value) ?? []) : []));
+  const states = rows.flatMap(({ kind, value }) =>
+    kind === KINDS.progress ? (decodeProgress(0, value, CHECKPOINT_SPACING.slots) ?? []) : [],
+  );
   const sum = new RowSum(states[0]?.sum.version ?? 1);
   const limited = rows.map((row) => {
     if (row.kind !== KINDS.machine) return row;
@@ -246,8 +254,8 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
     return next;
   });
   return limited.map((row) => {
-    const state = row.kind === KINDS.state ? readState(0, row.value) : undefined;
-    return state === undefined ? row : { ...row, value: writeState({ ...state, sum }) };
+    const state = row.kind === KINDS.progress ? decodeProgress(0, row.value, CHECKPOINT_SPACING.slots) : undefined;
+    return state === undefined ? row : { ...row, value: encodeProgress({ ...state, sum }) };
   });
 }
 

@@ -3,7 +3,7 @@ import { hasReason, SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ROOT } from '../../../shared/kv/rights.ts';
+import { ROOT } from '../../../shared/kv/users.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { bytesText, countText } from '../../../shared/ops/text.ts';
 import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';

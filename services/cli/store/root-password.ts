@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { decodeFile } from '../../../shared/base/text.ts';
 import type { StorePlace } from '../../../shared/client/store/client.ts';
 import { PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
-import { ROOT } from '../../../shared/kv/rights.ts';
+import { ROOT } from '../../../shared/kv/users.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 

@@ -4,7 +4,7 @@ import { logOfStore, withStoreAt } from '../../../shared/backup/store-at.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Span } from '../../../shared/client/store/keys.ts';
 import { storeIdOf } from '../../../shared/host/store-ids.ts';
-import { boundsOf } from '../../../shared/kv/reading.ts';
+import { boundsOf } from '../../../shared/kv/bounds.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
 import { withCatalog, workOf } from '../commands/backup.ts';

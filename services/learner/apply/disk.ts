@@ -6,14 +6,20 @@ import type { Timing } from '../../../shared/base/timing.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 
 /** Rows that nobody needs any more are removed a few at a time. */
-export const SWEPT_ROWS = 1_000;
+export const SWEPT_ROWS = 4_000;
 
-/** So much is saved without waiting for the interval: all of a transaction is handed to LMDB in one go. */
+/** This much is saved without waiting for the interval, because all of a transaction is handed to LMDB without a pause. */
 const MUCH_BYTES = 512 * 1024;
+
+interface Node {
+  readonly replica: Replica;
+  readonly retention: { boundMachineLogs(): void };
+}
 
 /** One transaction at a time, and none while nothing changes. */
 export class Saving {
-  readonly #store: Replica;
+  readonly #replica: Replica;
+  readonly #node: Node;
   readonly #clock: Clock;
   readonly #onSaved: (slots: number, ms: number) => void;
   /** When the save under way began. */
@@ -23,10 +29,11 @@ export class Saving {
   #beat: number;
   #isSweeping = false;
 
-  constructor(store: Replica, clock: Clock, intervalMs: number, onSaved: (slots: number, ms: number) => void) {
+  constructor(node: Node, clock: Clock, intervalMs: number, onSaved: (slots: number, ms: number) => void) {
     this.#intervalMs = intervalMs;
     this.#beat = beatOf(clock.now(), intervalMs);
-    this.#store = store;
+    this.#replica = node.replica;
+    this.#node = node;
     this.#clock = clock;
     this.#onSaved = onSaved;
   }
@@ -38,7 +45,7 @@ export class Saving {
 
   /** A transaction costs milliseconds however small it is, so a few changes wait for the interval. Returns as `save`. */
   tick(): boolean {
-    const bytes = this.#store.unsavedBytes;
+    const bytes = this.#replica.unsavedBytes;
     const isDue = beatOf(this.#clock.now(), this.#intervalMs) > this.#beat;
     return isDue || this.#isSweeping || bytes >= MUCH_BYTES ? this.save() : bytes > 0;
   }
@@ -46,12 +53,13 @@ export class Saving {
   /** False if all is on disk. */
   save(): boolean {
     if (this.#since !== undefined) return true;
-    // Only now: what is removed waits in memory for its save, which a full disk may delay for long.
-    this.#isSweeping = this.#store.sweep(SWEPT_ROWS);
+    // Rows are removed only right before a save, because the removal waits in memory, and a full disk may delay the save for long.
+    this.#node.retention.boundMachineLogs();
+    this.#isSweeping = this.#replica.sweep(SWEPT_ROWS);
     this.#beat = beatOf(this.#clock.now(), this.#intervalMs);
-    if (this.#store.unsavedBytes === 0) return false;
+    if (this.#replica.unsavedBytes === 0) return false;
     this.#since = this.#clock.now();
-    this.#store.save().then(
+    this.#replica.save().then(
       (slots) => {
         const { ms } = this;
         this.#since = undefined;
@@ -72,15 +80,15 @@ interface DiskCheckPorts {
 
 /** R16. It rests between its steps, so that it takes little of the disk and of the processor. */
 export class DiskCheck {
-  readonly #store: Replica;
+  readonly #replica: Replica;
   readonly #ports: DiskCheckPorts;
   #steps: Generator<void, void> | undefined;
   /** Another check was asked for since this one began, which may have passed the log that has damage. */
   #isAskedAgain = false;
   #cancelRest = (): void => undefined;
 
-  constructor(store: Replica, ports: DiskCheckPorts) {
-    this.#store = store;
+  constructor(replica: Replica, ports: DiskCheckPorts) {
+    this.#replica = replica;
     this.#ports = ports;
   }
 
@@ -92,7 +100,7 @@ export class DiskCheck {
   begin(): void {
     this.#isAskedAgain = this.isRunning;
     if (this.isRunning) return;
-    this.#steps = checkAll(this.#store);
+    this.#steps = checkAll(this.#replica);
     this.#rest();
   }
 
@@ -118,7 +126,7 @@ export class DiskCheck {
 }
 
 /** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
-function* checkAll(store: Replica): Generator<void, void> {
-  yield* store.check();
-  yield* store.checkKeys();
+function* checkAll(replica: Replica): Generator<void, void> {
+  yield* replica.check();
+  yield* replica.checkKeys();
 }

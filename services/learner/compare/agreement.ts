@@ -9,7 +9,7 @@
 import { toHex } from '../../../shared/machine/bytes.ts';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
-import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
+import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
 import type { Stopped } from '../../../shared/replica/types.ts';
 
 /** The verdict on one log whose digests differ. */
@@ -33,9 +33,23 @@ export interface Divergence {
 
 export type Forgotten = 'new disk' | 'unlisted';
 
-interface Equal {
-  readonly slot: number;
-  readonly digest: Uint8Array;
+/** What another learner has reported about one log. */
+interface Report {
+  /** The greatest slot at which it had the same digest, and that digest. */
+  equal: { readonly slot: number; readonly digest: Uint8Array } | undefined;
+  /** All slots below are on its disk. */
+  held: number | undefined;
+  /** The learner whose state it has copied, while others have not confirmed that state; otherwise 0. */
+  source: number;
+}
+
+interface Compared {
+  /** Another learner had the same digest at this slot. */
+  agreed: number;
+  /** By learner. This learner has one too, for its `source`. */
+  readonly reports: Map<number, Report>;
+  /** The most that a learner had on disk when DNS stopped listing it. */
+  heldByUnlisted: number;
 }
 
 function differsIn({ mine, theirs }: Divergence, learner: number): boolean {
@@ -46,18 +60,14 @@ export class Agreement {
   #learners: number;
   #isAlone: boolean;
   readonly #checkpointSlots: number;
-  readonly #agreed = new Map<string, number>();
-  /** The greatest slot at which another learner had the same digest, and that digest, by learner and log. */
-  readonly #equal = new Map<number, Map<string, Equal>>();
-  /** What other learners have on disk, by log and learner. */
-  readonly #held = new Map<string, Map<number, number>>();
-  /** The most that a learner had on disk when DNS stopped listing it, by log. */
-  readonly #heldByUnlisted = new Map<string, number>();
+  readonly #self: number;
+  readonly #logs = new Map<string, Compared>();
   readonly #divergences = new Map<string, Divergence>();
   #mismatches = 0;
 
-  /** `learners`: the number of learners, this one included. `checkpointSlots`: slots between two digests of a log. */
-  constructor(learners: number, checkpointSlots = CHECKPOINT_SLOTS) {
+  /** `learners`: the number of learners, this one included. `self`: its own number. */
+  constructor(learners: number, checkpointSlots = CHECKPOINT_SPACING.slots, self = 0) {
+    this.#self = self;
     this.#checkpointSlots = checkpointSlots;
     this.#learners = learners;
     this.#isAlone = learners === 1;
@@ -71,7 +81,7 @@ export class Agreement {
     this.#isAlone = learners === 1 && isAll;
     // A majority that was found before more were listed counts again without them, so that a short listing does not undo a decision.
     for (const [log, divergence] of this.#divergences)
-      if (learners > divergence.learners && this.#majorityOf(divergence, divergence.learners) === undefined)
+      if (learners > divergence.learners && this.#majorityOf(log, divergence, divergence.learners) === undefined)
         this.#divergences.set(log, { ...divergence, learners });
   }
 
@@ -85,20 +95,22 @@ export class Agreement {
    * machine, and it may have the healthy state.
    */
   forget(learner: number, why: Forgotten = 'new disk'): void {
-    this.#equal.delete(learner);
-    for (const [log, held] of this.#held) {
-      if (why === 'unlisted') this.#heldByUnlisted.set(log, Math.max(this.heldByUnlisted(log), held.get(learner) ?? 0));
-      held.delete(learner);
+    for (const compared of this.#logs.values()) {
+      const report = compared.reports.get(learner);
+      if (report === undefined) continue;
+      if (why === 'unlisted') compared.heldByUnlisted = Math.max(compared.heldByUnlisted, report.held ?? 0);
+      report.equal = report.held = undefined;
     }
     for (const [log, divergence] of this.#divergences) {
       const differs = differsIn(divergence, learner);
-      if (why === 'new disk' || (differs && this.#isUpheld(divergence))) this.withdraw(learner, log);
+      if (why === 'new disk' || (differs && this.#isUpheld(log, divergence))) this.withdraw(learner, log);
     }
   }
 
   /** The learner's digest of a log no longer counts: it found damage there. */
   withdraw(learner: number, log: string): void {
-    this.#equal.get(learner)?.delete(log);
+    const report = this.#logs.get(log)?.reports.get(learner);
+    if (report !== undefined) report.equal = undefined;
     const divergence = this.#divergences.get(log);
     if (divergence?.theirs.delete(learner) !== true) return;
     if ([...divergence.theirs.values()].every((other) => bytesEqual(other, divergence.mine)))
@@ -117,15 +129,12 @@ export class Agreement {
 
   /** The log has stopped here, or a copy has replaced it: who was equal to the state before says nothing about the state now. */
   doubt(log: string): void {
-    for (const equal of this.#equal.values()) equal.delete(log);
+    for (const report of this.#logs.get(log)?.reports.values() ?? []) report.equal = undefined;
   }
 
   /** The log was ended. */
   drop(log: string): void {
-    this.#agreed.delete(log);
-    this.doubt(log);
-    this.#held.delete(log);
-    this.#heldByUnlisted.delete(log);
+    this.#logs.delete(log);
     this.#divergences.delete(log);
   }
 
@@ -138,18 +147,18 @@ export class Agreement {
   compare(learner: number, log: string, slot: number, mine: Uint8Array, theirs: Uint8Array): boolean {
     const isEqual = bytesEqual(mine, theirs);
     const divergence = this.#divergences.get(log);
-    const equal = this.#equal.getOrInsert(learner, new Map<string, Equal>());
+    const report = this.#reportOf(learner, log);
     if (!isEqual) {
       this.#mismatches++;
-      equal.delete(log);
-      if (divergence === undefined || slot < divergence.slot || this.#isNews(divergence, learner, slot)) {
+      report.equal = undefined;
+      if (divergence === undefined || slot < divergence.slot || this.#isNews(log, divergence, learner, slot)) {
         const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
         const learners = divergence?.learners ?? this.#learners;
         this.#divergences.set(log, { slot, mine, theirs: said, learners });
       } else if (slot === divergence.slot) divergence.theirs.set(learner, copyOf(theirs));
       return false;
     }
-    if (slot >= (equal.get(log)?.slot ?? 0)) equal.set(log, { slot, digest: copyOf(mine) });
+    if (slot >= (report.equal?.slot ?? 0)) report.equal = { slot, digest: copyOf(mine) };
     // A digest covers all slots below it, so learners that are equal here are equal there.
     if (divergence !== undefined && divergence.slot <= slot) {
       divergence.theirs.set(learner, divergence.mine);
@@ -157,16 +166,44 @@ export class Agreement {
       if ([...divergence.theirs.values()].every((other) => bytesEqual(other, divergence.mine)))
         this.#divergences.delete(log);
     }
-    if (slot <= (this.#agreed.get(log) ?? 0)) return false;
-    this.#agreed.set(log, slot);
+    const compared = this.#comparedOf(log);
+    if (slot <= compared.agreed) return false;
+    compared.agreed = slot;
     return true;
+  }
+
+  /** The log of a learner, which may be this one, is an unconfirmed copy from `source`; 0 if it is not. */
+  copied(learner: number, log: string, source: number): void {
+    if (source !== 0 || this.#logs.get(log)?.reports.has(learner) === true)
+      this.#reportOf(learner, log).source = source;
+  }
+
+  isCopy(learner: number, log: string): boolean {
+    return (this.#logs.get(log)?.reports.get(learner)?.source ?? 0) !== 0;
+  }
+
+  /** Whether enough learners share this learner's state that it no longer matters where it came from: a majority, or all others. */
+  isConfirmed(log: string): boolean {
+    const equal = [...(this.#logs.get(log)?.reports.values() ?? [])].filter((report) => report.equal !== undefined);
+    return equal.length >= Math.min(this.#learners - 1, Math.floor(this.#learners / 2) + 1);
+  }
+
+  #comparedOf(log: string): Compared {
+    return this.#logs.getOrInsertComputed(log, () => ({ agreed: 0, reports: new Map(), heldByUnlisted: 0 }));
+  }
+
+  #reportOf(learner: number, log: string): Report {
+    return this.#comparedOf(log).reports.getOrInsertComputed(learner, () => ({
+      equal: undefined,
+      held: undefined,
+      source: 0,
+    }));
   }
 
   /** Learners that were equal at this slot or above count from the start of a divergence. Otherwise one that has diverged would stop the log here each time that it differs anew. */
   #equalAt(log: string, slot: number, mine: Uint8Array): Divergence['theirs'] {
     const theirs = new Map<number, Uint8Array>();
-    for (const [learner, logs] of this.#equal) {
-      const equal = logs.get(log);
+    for (const [learner, { equal }] of this.#comparedOf(log).reports) {
       if (equal === undefined) continue;
       if (equal.slot > slot || (equal.slot === slot && bytesEqual(equal.digest, mine))) theirs.set(learner, mine);
     }
@@ -174,13 +211,13 @@ export class Agreement {
   }
 
   /** Whether a difference at a higher slot must be judged anew. */
-  #isNews(divergence: Divergence, learner: number, slot: number): boolean {
+  #isNews(log: string, divergence: Divergence, learner: number, slot: number): boolean {
     const { slot: before, mine, theirs } = divergence;
     if (slot <= before) return false;
     const said = theirs.get(learner);
     if (said !== undefined && bytesEqual(said, mine)) return true;
     // A learner with another state than the majority differs from then on, which says nothing about this learner.
-    if (this.#majorityOf(divergence) !== undefined) return false;
+    if (this.#majorityOf(log, divergence) !== undefined) return false;
     // The digest at the end of a log is available only while the log is idle. Once the log has moved on, a later one decides.
     return before % this.#checkpointSlots !== 0;
   }
@@ -190,38 +227,45 @@ export class Agreement {
     return Math.max(known, learners, theirs.size + 1);
   }
 
-  /** The digest that a majority of all learners has, if there is one. */
-  #majorityOf(divergence: Divergence, known = this.#learners): string | undefined {
+  /**
+   * The digest that a majority of all learners has, if there is one. A copy has not applied the log itself, so it only repeats its
+   * source, and the two count once. That ends if the source turns out to have another digest.
+   */
+  #majorityOf(log: string, divergence: Divergence, known = this.#learners): string | undefined {
     const majority = Math.floor(this.#learnersOf(divergence, known) / 2) + 1;
-    return [...groupsOf(divergence.mine, divergence.theirs)].find(([, who]) => who.length >= majority)?.[0];
+    const reports = this.#logs.get(log)?.reports;
+    for (const [digest, group] of groupsOf(divergence.mine, divergence.theirs)) {
+      const members = group.map((learner) => learner ?? this.#self);
+      const origins = members.map((learner) => {
+        const source = reports?.get(learner)?.source ?? 0;
+        const hasAnother = (source === this.#self || divergence.theirs.has(source)) && !members.includes(source);
+        return source === 0 || hasAnother ? learner : source;
+      });
+      if (new Set(origins).size >= majority) return digest;
+    }
+    return undefined;
   }
 
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
   agreed(log: string, held: number): number {
     // The only learner has no one to compare with: its state is the only one.
     if (this.#isAlone && !this.#divergences.has(log)) return held;
-    return Math.min(this.#agreed.get(log) ?? 0, held);
+    return Math.min(this.#logs.get(log)?.agreed ?? 0, held);
   }
 
   /** Another learner has all slots of the log below `held` on disk. */
   holds(learner: number, log: string, held: number): void {
-    this.#held.getOrInsert(log, new Map()).set(learner, held);
+    this.#reportOf(learner, log).held = held;
   }
 
   /** Up to where another learner has the log on disk, as it last said; undefined if it has not. */
   heldBy(learner: number, log: string): number | undefined {
-    return this.#held.get(log)?.get(learner);
+    return this.#logs.get(log)?.reports.get(learner)?.held;
   }
 
   /** The most that a learner had of the log on disk when DNS stopped listing it; 0 if there is no such learner. */
   heldByUnlisted(log: string): number {
-    return this.#heldByUnlisted.get(log) ?? 0;
-  }
-
-  /** The state after all slots below the result is durable here, up to `held`, and at another learner. */
-  secured(log: string, held: number): number {
-    const agreed = this.agreed(log, held);
-    return this.#isAlone ? agreed : Math.min(agreed, Math.max(0, ...(this.#held.get(log)?.values() ?? [])));
+    return this.#logs.get(log)?.heldByUnlisted ?? 0;
   }
 
   /** The logs whose digests differ. All learners are asked for their digests at these slots until there is a majority. */
@@ -246,8 +290,8 @@ export class Agreement {
   /** The learners that share another state of the log than this one, if they are a majority; otherwise none. */
   majorityAgainst(log: string): number[] {
     const divergence = this.#divergences.get(log);
-    if (divergence === undefined || this.#isUpheld(divergence)) return [];
-    const right = this.#majorityOf(divergence);
+    if (divergence === undefined || this.#isUpheld(log, divergence)) return [];
+    const right = this.#majorityOf(log, divergence);
     return [...divergence.theirs].flatMap(([learner, digest]) => (toHex(digest) === right ? learner : []));
   }
 
@@ -261,22 +305,20 @@ export class Agreement {
     const stopped: Stopped[] = [];
     // This runs for every answer of a learner, and the words of a verdict take long to make.
     for (const [log, divergence] of this.#divergences)
-      if (!this.#isUpheld(divergence))
-        stopped.push({ log, slot: this.#agreed.get(log) ?? 0, reason: this.#judge(log, divergence).text });
+      if (!this.#isUpheld(log, divergence))
+        stopped.push({ log, slot: this.#logs.get(log)?.agreed ?? 0, reason: this.#judge(log, divergence).text });
     return stopped;
   }
 
-  #isUpheld(divergence: Divergence): boolean {
-    let equal = 1;
-    for (const digest of divergence.theirs.values()) if (bytesEqual(digest, divergence.mine)) equal++;
-    return 2 * equal > this.#learnersOf(divergence);
+  #isUpheld(log: string, divergence: Divergence): boolean {
+    return this.#majorityOf(log, divergence) === toHex(divergence.mine);
   }
 
   #judge(log: string, divergence: Divergence): Verdict {
     const { slot, mine, theirs } = divergence;
     const groups = groupsOf(mine, theirs);
     const own = toHex(mine);
-    const right = this.#majorityOf(divergence);
+    const right = this.#majorityOf(log, divergence);
     const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
     const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
     const where = `log "${log}": at slot ${slot} the state of this learner has digest ${shown(own)}`;
@@ -306,7 +348,7 @@ export class Agreement {
     return {
       kind: 'diverged',
       text:
-        `${text}. No majority of the ${all} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
+        `${text}. No majority of the ${all} learners has one state (a recent copy counts with its source), so nobody can say which is right. Read the log at each of them to ` +
         'find out (synodctl log --local); then stop the one that is wrong, move its data folder away and start it: it takes all logs from the others. This does not ' +
         'help where a state machine of yours comes to different results at each learner: continue in another log, with a module that does not',
     };

@@ -9,7 +9,7 @@ import type { LogProgress } from '../../../shared/replica/types.ts';
 import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
 import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { Agreement, Divergence, Forgotten } from './agreement.ts';
-import type { StoppedLogs } from '../stopped.ts';
+import type { FollowedLogs } from '../followed-logs.ts';
 
 /** What one learner tells another. */
 export interface Comparisons {
@@ -17,21 +17,22 @@ export interface Comparisons {
   readonly learned: readonly Learned[];
 }
 
-export interface ComparisonPorts {
-  readonly store: Replica;
+/** The learner whose logs are compared. */
+export interface Compared {
+  readonly id: number;
+  readonly replica: Replica;
   readonly agreement: Agreement;
-  readonly stopped: StoppedLogs;
+  readonly followed: FollowedLogs;
   readonly scheduler: Scheduler;
-  /** Whether a log waits for space on this learner's disk. */
-  readonly lacksSpace: (log: string) => boolean;
   /** Another learner has all slots of the log below `next`. */
-  readonly onKnown: (log: string, next: number) => void;
+  onKnown(log: string, next: number): void;
   /** Learners agree on more of the log. */
-  readonly onAgreed: (log: string) => void;
-  /** Called whenever more is known about digests that differ, and once after they no longer do: `agreement` has the verdicts. */
-  readonly onDivergence: () => void;
-  readonly send: (learner: number, comparisons: Comparisons) => void;
+  onAgreed(log: string): void;
+  /** More is known about digests that differ, or they no longer do. `agreement` has the verdicts. */
+  onDivergence(): void;
 }
+
+type Send = (learner: number, comparisons: Comparisons) => void;
 
 const LOGS_A_TICK = 1_000;
 /** Logs that have come to rest, in one tick. With the longest names, the message still fits. The others wait for the next tick. */
@@ -52,7 +53,8 @@ interface Gathered {
 }
 
 export class Comparison {
-  readonly #ports: ComparisonPorts;
+  readonly #node: Compared;
+  readonly #send: Send;
   /** The learners that are connected, and the logs that each is to be told of. */
   readonly #changed = new Map<number, Set<string>>();
   /** Logs that changed since the last tick. */
@@ -65,16 +67,15 @@ export class Comparison {
   #stalled = new Map<string, Map<number, number>>();
   #divergences: Iterator<Divergence & { readonly log: string }> | undefined;
   #isLoading = false;
-  /** Logs that were loaded with pauses. That is done only once, because a log might be dropped each time before it is compared. The store keeps the digest of one that gives way. */
-  readonly #loaded = new Set<string>();
 
-  constructor(ports: ComparisonPorts) {
-    this.#ports = ports;
+  constructor(node: Compared, send: Send) {
+    this.#node = node;
+    this.#send = send;
   }
 
   /** A stream to another learner is open: it is told of all logs. */
   up(learner: number): void {
-    this.#changed.set(learner, new Set(this.#ports.store.names()));
+    this.#changed.set(learner, new Set(this.#node.replica.names()));
   }
 
   down(learner: number): void {
@@ -84,16 +85,16 @@ export class Comparison {
 
   /** A learner is no longer a member, or began again on an empty disk: see `Agreement.forget`. */
   forget(learner: number, why?: Forgotten): void {
-    const { agreement, onDivergence } = this.#ports;
+    const { agreement } = this.#node;
     const hadDiverged = agreement.hasDiverged();
     agreement.forget(learner, why);
-    if (hadDiverged) onDivergence();
+    if (hadDiverged) this.#node.onDivergence();
   }
 
   /** Takes up the divergences that an earlier start has left open, by log. */
   restore(divergences: ReadonlyMap<string, Divergence>): void {
-    for (const [log, divergence] of divergences) this.#ports.agreement.restore(log, divergence);
-    this.#ports.onDivergence();
+    for (const [log, divergence] of divergences) this.#node.agreement.restore(log, divergence);
+    this.#node.onDivergence();
   }
 
   /** More of a log can be read here. */
@@ -114,25 +115,25 @@ export class Comparison {
    * behind has many logs that only wait for their turn.
    */
   noFurtherElsewhere(connected: readonly number[]): string[] {
-    if (connected.length === 0 && !this.#ports.agreement.isAlone) return [];
+    if (connected.length === 0 && !this.#node.agreement.isAlone) return [];
     return [...this.#stalled]
       .filter(([log, said]) => connected.every((learner) => said.has(learner)) && !this.#isFurtherElsewhere(log, said))
       .map(([log]) => log);
   }
 
   #isFurtherElsewhere(log: string, said: ReadonlyMap<number, number>): boolean {
-    return Math.max(0, ...said.values()) > (this.#ports.store.progress(log)?.next ?? 0);
+    return Math.max(0, ...said.values()) > (this.#node.replica.progress(log)?.next ?? 0);
   }
 
   /** Call every `compare.interval`. */
   tick(): void {
-    const { send } = this.#ports;
     const rested = this.#someRested();
     const diverged = this.#someDiverged();
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
     const atRest = this.#digestsAtRest(this.#changed.size > 0 ? [...rested, ...idle] : []);
     for (const [learner, changed] of this.#changed) {
-      const out: Gathered = { digests: [...diverged], learned: [] };
+      const out: Gathered = { digests: [], learned: [] };
+      for (const digest of diverged) this.#add(out, digest.log, digest);
       const moved = new Set<string>();
       for (const log of changed) {
         if (moved.size >= LOGS_A_TICK) break;
@@ -141,7 +142,7 @@ export class Comparison {
         this.#add(out, log, this.#newest(log));
       }
       for (const [log, digest] of atRest) if (!moved.has(log) || rested.has(log)) this.#add(out, log, digest);
-      if (out.learned.length + out.digests.length > 0) send(learner, out);
+      if (out.learned.length + out.digests.length > 0) this.#send(learner, out);
     }
   }
 
@@ -149,7 +150,7 @@ export class Comparison {
   #digestsAtRest(logs: readonly string[]): Map<string, Digest | undefined> {
     const digests = new Map<string, Digest | undefined>();
     for (const log of new Set(logs))
-      if (digests.size === 0 || this.#ports.scheduler.hasTime('member') || this.#openEnd(log) === undefined)
+      if (digests.size === 0 || this.#node.scheduler.hasTime('member') || this.#openEnd(log) === undefined)
         digests.set(log, this.#atRest(log));
       else this.#rested.add(log);
     return digests;
@@ -174,24 +175,29 @@ export class Comparison {
 
   /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
   hear(learner: number, { digests, learned }: Comparisons): void {
-    const { agreement, onDivergence } = this.#ports;
+    const { agreement } = this.#node;
     const hadDiverged = agreement.hasDiverged();
     this.#hearLearned(learner, learned);
     for (const digest of digests) this.#hearDigest(learner, digest);
     // One more digest may make a majority, or end the divergence.
-    if (hadDiverged || agreement.hasDiverged()) onDivergence();
+    if (hadDiverged || agreement.hasDiverged()) this.#node.onDivergence();
   }
 
   #hearLearned(learner: number, learned: readonly Learned[]): void {
-    const { store, agreement, stopped, onKnown } = this.#ports;
-    for (const { log, watermark, held } of learned) {
+    const { replica, agreement, followed } = this.#node;
+    for (const { log, watermark, held, source } of learned) {
       agreement.reached(learner, log, watermark);
       this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
       // Only acceptors name logs that are not here.
-      if (store.progress(logName(log)) === undefined && !stopped.isHalted(log)) continue;
-      onKnown(log, whole(watermark, 'learned.watermark'));
+      if (replica.progress(logName(log)) === undefined && followed.find(log)?.fault === undefined) continue;
+      agreement.copied(learner, log, source);
+      this.#node.onKnown(log, whole(watermark, 'learned.watermark'));
       // Also without its module or without space, so that this learner knows what it lacks.
-      if (store.hasMachine(log) || store.missingMachine(log) !== undefined || this.#ports.lacksSpace(log))
+      if (
+        replica.hasMachine(log) ||
+        replica.missingMachine(log) !== undefined ||
+        followed.find(log)?.lacksSpace === true
+      )
         agreement.holds(learner, log, whole(held, 'learned.held'));
     }
   }
@@ -201,7 +207,12 @@ export class Comparison {
       refuse(`a digest has ${digest.length} bytes: ${String(DIGEST_BYTES)} are needed`);
     const mine = this.#digestAt(log, slot);
     if (mine === undefined || slot === 0) return;
-    if (this.#ports.agreement.compare(learner, log, slot, mine, digest)) this.#ports.onAgreed(log);
+    const { id, replica, agreement } = this.#node;
+    if (agreement.compare(learner, log, slot, mine, digest)) this.#node.onAgreed(log);
+    if (replica.progress(log)?.source === 0 || !agreement.isConfirmed(log)) return;
+    replica.confirm(log);
+    agreement.copied(id, log, 0);
+    this.changed(log);
   }
 
   #add(out: Gathered, log: string, digest: Digest | undefined): void {
@@ -210,38 +221,30 @@ export class Comparison {
   }
 
   #addLearned(out: Gathered, log: string): void {
-    const { store, stopped } = this.#ports;
+    const { replica, followed } = this.#node;
     // What is damaged counts as nothing until a copy has replaced it, also if digests of it were sent before.
-    const progress = stopped.of(log)?.isDamaged === true ? undefined : store.progress(log);
-    const { next, held, first } = progress ?? { next: 0, held: 0, first: 0 };
-    out.learned.push({ log, watermark: next, held, first });
+    const progress = followed.find(log)?.isDamaged === true ? undefined : replica.progress(log);
+    const { next = 0, held = 0, first = 0, source = 0 } = progress ?? {};
+    out.learned.push({ log, watermark: next, held, first, source });
   }
 
-  /** The digest at the end of a log takes its session table. There is none while a large table is loaded: it is compared in a later tick. */
+  /** The digest at the end of a log needs its session table. While a large one is being loaded there is none, and a later tick compares it. */
   #digestAt(log: string, slot: number): Uint8Array | undefined {
-    const { store } = this.#ports;
-    if (slot === store.progress(log)?.next && slot % store.checkpointSlots !== 0) {
-      if (!this.#isLoading && !this.#loaded.has(log)) this.#load(log, store.load(log));
+    const { replica, scheduler } = this.#node;
+    if (replica.needsLoadForDigest(log, slot)) {
+      const steps = replica.load(log);
       if (this.#isLoading) return undefined;
-      this.#loaded.delete(log);
+      this.#isLoading = steps.next().done !== true;
+      if (this.#isLoading)
+        return void scheduler.run('background', 'comparison', steps).then(() => (this.#isLoading = false));
     }
-    return store.digestAt(log, slot);
-  }
-
-  #load(log: string, steps: Generator<void, void>): void {
-    if (steps.next().done === true) return;
-    this.#isLoading = true;
-    this.#loaded.add(log);
-    // A load throws nothing: whoever uses the table meets the damage.
-    void this.#ports.scheduler.run('background', 'comparison', steps).then(() => (this.#isLoading = false));
+    return replica.digestAt(log, slot);
   }
 
   /** The digest at the last checkpoint. */
   #newest(log: string): Digest | undefined {
-    const { store } = this.#ports;
-    const next = store.progress(log)?.next ?? 0;
-    const slot = next - (next % store.checkpointSlots);
-    const digest = slot === 0 ? undefined : store.digestAt(log, slot);
+    const slot = this.#node.replica.lastCheckpoint(log);
+    const digest = slot === 0 ? undefined : this.#node.replica.digestAt(log, slot);
     return digest === undefined ? undefined : { log, slot, digest };
   }
 
@@ -254,8 +257,8 @@ export class Comparison {
 
   /** The end of a log, unless learners agree up to there. */
   #openEnd(log: string): number | undefined {
-    const { store, agreement } = this.#ports;
-    const end = store.progress(log)?.next ?? 0;
+    const { replica, agreement } = this.#node;
+    const end = replica.progress(log)?.next ?? 0;
     return agreement.agreed(log, end) < end ? end : undefined;
   }
 
@@ -275,7 +278,7 @@ export class Comparison {
   /** This learner's digests in the next divergences, round robin. Those that a majority has decided stay, and there may be thousands. */
   #someDiverged(): Digest[] {
     const out: Digest[] = [];
-    this.#divergences ??= this.#ports.agreement.divergences()[Symbol.iterator]();
+    this.#divergences ??= this.#node.agreement.divergences()[Symbol.iterator]();
     while (this.#divergences !== undefined && out.length < LOGS_A_TICK) {
       const next = this.#divergences.next();
       if (next.done === true) this.#divergences = undefined;
@@ -286,9 +289,9 @@ export class Comparison {
 
   /** The next few logs of a kind, round robin. */
   #someIdle(kind: IdleKind): string[] {
-    const { agreement, store } = this.#ports;
+    const { agreement, replica } = this.#node;
     const out: string[] = [];
-    const logs = this.#idle.get(kind) ?? store.logs()[Symbol.iterator]();
+    const logs = this.#idle.get(kind) ?? replica.logs()[Symbol.iterator]();
     this.#idle.set(kind, logs);
     for (let looked = 0; looked < LOOKED_AT_A_TICK && out.length < IDLE_LOGS_A_TICK[kind]; looked++) {
       const next = logs.next();

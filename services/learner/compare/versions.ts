@@ -1,6 +1,6 @@
 /** Which versions of state machines all learners have, so that no command is proposed that one of them could not apply (R11). */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { STORE_MACHINE } from '../../../shared/kv/machine.ts';
+import { STORE_MACHINE } from '../../../shared/kv/command.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
@@ -10,7 +10,7 @@ const OLDEST: ReadonlyMap<string, number> = new Map([
   ['counters', 2],
   ['retention', 8],
   ['stores', 3],
-  [STORE_MACHINE, 9],
+  [STORE_MACHINE, 10],
 ]);
 
 /** The version of a state machine at a learner that was never heard. */
@@ -34,9 +34,9 @@ interface Other {
 }
 
 interface VersionsPorts {
-  readonly node: Pick<LearnerNode, 'store' | 'missing'>;
+  readonly node: Pick<LearnerNode, 'replica' | 'missing'>;
   /** Those of this learner. */
-  readonly machines: ReadonlyMap<string, StateMachine>;
+  readonly machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
   readonly kept: VersionRecords;
   /** `isSettled`: all learners that run have had time to be found. */
   readonly directory: { readonly isSettled: boolean };
@@ -94,7 +94,7 @@ export class Versions {
     const awaited = this.#ports.directory.isSettled ? [] : this.#unlisted();
     const without = this.#ports.others.find(lacks)?.id ?? awaited.find((id) => this.#ports.kept.lacked(id, machine));
     if (without === undefined) return;
-    const isInUse = (this.#ports.node.store.progress(machineLog(machine))?.next ?? 0) > 0;
+    const isInUse = (this.#ports.node.replica.progress(machineLog(machine))?.next ?? 0) > 0;
     if (isInUse && this.#ports.node.missing.withoutModule() === undefined) return;
     throw new SynodError(
       'UNAVAILABLE',

@@ -7,69 +7,54 @@ import type { Learner } from '../../../shared/paxos/learner.ts';
 import type { RecordedLearner } from '../../../shared/paxos/messages.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Agreement } from '../compare/agreement.ts';
-import type { StoppedLogs } from '../stopped.ts';
-import type { Copying } from './copying.ts';
+import type { FollowedLogs } from '../followed-logs.ts';
+import type { Copier } from './copier.ts';
 
 export interface MissingPorts {
   /** This learner's number. */
   readonly id: number;
-  /** DNS does not list a learner that is away. Whoever is not on a fixed list was taken out on purpose. */
+  /** DNS does not list a learner that is away. A learner that is not on a fixed list was taken out on purpose. */
   readonly hasDns: boolean;
-  readonly store: Replica;
-  readonly machine: Learner;
-  readonly stopped: StoppedLogs;
-  readonly agreement: Agreement;
-  readonly copying: Copying;
   /** All other learners, connected or not. */
   readonly others: () => readonly number[];
-  /** Those that acceptors have recorded; undefined until a quorum has named them. */
-  readonly recorded: () => readonly RecordedLearner[] | undefined;
+}
+
+interface Node {
+  readonly replica: Replica;
+  readonly machine: Learner;
+  readonly followed: FollowedLogs;
+  readonly agreement: Agreement;
+  readonly copier: Copier;
+  /** The learners that acceptors have recorded; undefined until a quorum has named them. */
+  readonly recordedLearners: readonly RecordedLearner[] | undefined;
 }
 
 export class MissingLogs {
+  readonly #node: Node;
   readonly #ports: MissingPorts;
-  /** By log: the slots below this one come from other learners, and are not known to be on disk yet. */
-  readonly #copiedBelow = new Map<string, number>();
 
-  constructor(ports: MissingPorts) {
+  constructor(node: Node, ports: MissingPorts) {
+    this.#node = node;
     this.#ports = ports;
   }
 
-  /** Has a log copied, of which acceptors hold nothing below `floor`. */
-  copy(log: string, floor: number): void {
-    this.#copiedBelow.set(log, floor);
-    this.#ports.copying.ask(log);
-  }
-
-  /** The log was ended. */
-  forget(log: string): void {
-    this.#copiedBelow.delete(log);
-    this.#ports.copying.forget(log);
-  }
-
+  /** The Paxos learner may know of a gap before it has asked for a copy. */
   has(log: string): boolean {
-    const { store, machine, stopped } = this.#ports;
-    const isSaved = (store.progress(log)?.held ?? 0) >= Math.min(this.#copiedBelow.get(log) ?? 0, machine.floor(log));
-    if (isSaved) this.#copiedBelow.delete(log);
-    if (stopped.isDamaged(log)) return true;
-    // What is not on disk yet is gone if this process dies, and then nobody may have it.
-    if (!isSaved) return !stopped.has(log);
-    return this.gapOf(log) !== undefined;
+    return this.#node.followed.find(log)?.state === 'copying' || this.gapOf(log) !== undefined;
   }
 
-  /** Every check of readiness asks, and there may be 100,000: keep the work for each one small. */
+  /** Every check of readiness asks, and there may be 100,000 logs, so the work for each one must stay small. */
   all(): string[] {
-    const { machine, stopped } = this.#ports;
-    const known = new Set([...stopped.damaged(), ...stopped.diverged(), ...this.#copiedBelow.keys()]);
-    const missing = [...known].filter((log) => this.has(log));
-    if (machine.behind > 0)
-      for (const { log, next, floor } of machine.belowFloor()) if (next < floor && !known.has(log)) missing.push(log);
-    return missing;
+    const { machine, followed } = this.#node;
+    const missing = new Set(followed.inState('copying').map(({ name }) => name));
+    for (const { name } of followed.differing) if (this.has(name)) missing.add(name);
+    if (machine.behind > 0) for (const { log, next, floor } of machine.belowFloor()) if (next < floor) missing.add(log);
+    return [...missing];
   }
 
   /** The first slot that is not learned here, if acceptors have dropped it. */
   gapOf(log: string): number | undefined {
-    const [status] = this.#ports.machine.status([log]);
+    const [status] = this.#node.machine.status([log]);
     return status !== undefined && status.next < status.floor ? status.next : undefined;
   }
 
@@ -89,16 +74,16 @@ export class MissingLogs {
 
   /** While no other learner is known, one may still be found. */
   #nowhere(others: readonly number[]): (log: string) => boolean {
-    const { agreement, copying } = this.#ports;
+    const { agreement, copier } = this.#node;
     const areAllKnown = (others.length > 0 || agreement.isAlone) && this.whyAbsent() === undefined;
-    return (log) => areAllKnown && copying.isLost(log, others);
+    return (log) => areAllKnown && copier.isLost(log, others);
   }
 
   /** R10: why a learner that is not known here may hold trimmed values, for people. Undefined if there is no such learner. */
   whyAbsent(): string | undefined {
     const { id, hasDns, others } = this.#ports;
     if (!hasDns) return undefined;
-    const recorded = this.#ports.recorded();
+    const recorded = this.#node.recordedLearners;
     if (recorded === undefined) return 'too few acceptors have said which learners hold trimmed values';
     const known = [id, ...others()];
     const absent = recorded.find(({ learner }) => !known.includes(learner));
@@ -111,21 +96,21 @@ export class MissingLogs {
 
   /** Why this learner cannot copy state that others have: it was started without a module. Undefined if there is nothing like that. */
   withoutModule(others = this.#ports.others()): string | undefined {
-    const { store } = this.#ports;
+    const { replica } = this.#node;
     const log = this.stoppedWithoutModule().find(
-      (each) => this.#heldElsewhere(each, others) > (store.progress(each)?.held ?? 0),
+      (each) => this.#heldElsewhere(each, others) > (replica.progress(each)?.held ?? 0),
     );
-    return log === undefined ? undefined : store.missingMachine(log);
+    return log === undefined ? undefined : replica.missingMachine(log);
   }
 
   stoppedWithoutModule(): string[] {
-    const { stopped, store } = this.#ports;
-    return stopped.names(MACHINE_LOG_PREFIX).filter((log) => !store.hasMachine(log));
+    const { followed, replica } = this.#node;
+    return followed.stoppedNames(MACHINE_LOG_PREFIX).filter((log) => !replica.hasMachine(log));
   }
 
   /** A learner that has not answered, or that DNS does not list, may hold all that acceptors have dropped. */
   #heldElsewhere(log: string, others: readonly number[]): number {
-    const { machine, agreement } = this.#ports;
+    const { machine, agreement } = this.#node;
     const floor = machine.floor(log);
     const isAbsent = (others.length === 0 && !agreement.isAlone) || this.whyAbsent() !== undefined;
     // A learner that is not listed may hold more than acceptors have dropped.

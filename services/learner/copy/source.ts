@@ -1,196 +1,167 @@
-/** Gives copies of logs to other learners: as chosen batches, or as rows. `copying.ts` is the side that asks. */
+/** Gives copies of logs to other learners and to backups: as chosen batches, or as rows. `taking.ts` is the other side. */
+import type { Clock } from '../../../shared/base/clock.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
 import { COPY_LAYOUT, inParts } from '../../../shared/replica/copies.ts';
-import type { CopiedRow } from '../../../shared/replica/pieces.ts';
+import type { CopyOut } from '../../../shared/replica/copies.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
-import type { Hash } from '../../../shared/replica/digest.ts';
-import type { Replica } from '../../../shared/replica/replica.ts';
-import { NOTHING, writeBallot } from '../../../shared/wire/codec/fields.ts';
-import type { Applier } from '../apply/applier.ts';
-import { STALL_MS } from './copying.ts';
 import { addRows } from '../../../shared/replica/parts.ts';
-import type { CopyingPorts, CopyLimits } from './copying.ts';
 import type { CopyPart, CopyQuestion } from '../../../shared/replica/parts.ts';
-import type { StoppedLogs } from '../stopped.ts';
-
-const SERVED_MAX = 8;
-/** While a copy of rows is open, writes use no page again. If space gets short, it must be read at 1 MiB a second, with some seconds to spare. */
-const SLOW_READER = { bytesPerMs: 1024, spareMs: 10_000 };
+import type { Stopped } from '../../../shared/replica/types.ts';
+import { writeBallot } from '../../../shared/wire/codec/fields.ts';
+import { STALL_MS } from './taking.ts';
+import type { Taker } from './taking.ts';
 
 export interface CopyRequest extends CopyQuestion {
-  /** The newest layout of rows that the other learner reads; 0 for none. */
+  /** The newest layout of rows that the other side reads; 0 if it takes only batches. */
   readonly layout: number;
 }
 
-interface CopySourcePorts extends Pick<CopyingPorts, 'scheduler'> {
-  readonly clock: Clock;
-  /** A copy has met a damaged row in a plain log that was taken for healthy. */
-  readonly onDamage: () => void;
-  /** Whether this learner lacks values of a log that nobody can give. */
-  readonly isLost: (log: string) => boolean;
-}
+type Giver = Pick<Taker, 'replica' | 'followed' | 'scheduler' | 'copyLimits' | 'newHash'> & {
+  readonly missing: { isLost(log: string): boolean };
+};
+
+const SERVED_MAX = 8;
 
 export class CopySource {
-  readonly #store: Replica;
-  readonly #stopped: StoppedLogs;
-  readonly #newHash: () => Hash;
-  readonly #limits: CopyLimits;
-  readonly #ports: CopySourcePorts;
+  readonly #node: Giver;
+  readonly #clock: Clock;
   /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
   readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
-  /** For each open copy of rows: whether it is read too slowly for the space that is left. */
-  readonly #isTooSlow = new Map<CopyRequest, () => boolean>();
-  #served = 0;
+  /** The copies that are being given; for those of rows, with their snapshots. */
+  readonly #open = new Map<CopyRequest, CopyOut | undefined>();
 
-  constructor(store: Replica, stopped: StoppedLogs, newHash: () => Hash, limits: CopyLimits, ports: CopySourcePorts) {
-    this.#ports = ports;
-    this.#store = store;
-    this.#stopped = stopped;
-    this.#newHash = newHash;
-    this.#limits = limits;
+  constructor(node: Giver, clock: Clock) {
+    this.#node = node;
+    this.#clock = clock;
   }
 
   /**
-   * The first slot of each log that a learner which copies it still needs. If what is chosen during a copy were dropped, that learner would
-   * need all rows again, and never catch up under load. Space for this learner's own logs comes first.
+   * The first slot of each log that a learner which copies it still needs. If what is chosen during a copy were dropped, that learner
+   * would need all rows again, and never catch up under load. Space for this learner's own logs comes first.
    */
   needed(): Map<string, number> {
     const slots = new Map<string, number>();
     for (const [need, until] of this.#needed)
-      if (until <= this.#ports.clock.now()) this.#needed.delete(need);
+      if (until <= this.#clock.now()) this.#needed.delete(need);
       else slots.set(need.log, Math.min(need.slot, slots.get(need.log) ?? Infinity));
-    if (slots.size > 0 && this.#store.isNearlyFull) slots.clear();
+    if (slots.size > 0 && this.#node.replica.isNearlyFull) slots.clear();
     return slots;
   }
 
+  /** Call it before `parts`. The digest in a copy of rows needs the session table, which may take seconds to load. */
+  async prepare(request: CopyRequest): Promise<void> {
+    const { replica, scheduler } = this.#node;
+    const load = this.#areRowsBetter(request) ? replica.load(request.log) : undefined;
+    if (load?.next().done === false) await scheduler.run('background', request.log, load);
+  }
+
   /**
-   * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
-   * a log that is stopped here at `from` or below, or damaged and wanted whole, UNAVAILABLE if there is more of it that cannot be given
-   * now, OUT_OF_RANGE if it ends below `from`, and the errors of `Replica.copyOut` and `readBatches`.
+   * The parts of a copy, read as they are asked for. It throws NOT_FOUND, OUT_OF_RANGE or FAILED_PRECONDITION if this learner has no
+   * more of the log, and UNAVAILABLE or RESOURCE_EXHAUSTED if it has more and cannot give it now.
    */
-  *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
-    const { log, from } = request;
-    // R11: a state that other learners do not share must not spread.
-    const stopped = this.#stopped.of(log);
-    // The learner that asks has not heard of the end yet, and lacks nothing.
-    if (stopped?.isEnded === true)
-      throw new SynodError('UNAVAILABLE', stoppedError(stopped).message).because('log-stopped');
-    const areRows = this.#areRowsBetter(request);
-    const { next = 0 } = this.#store.progress(log) ?? {};
-    // Otherwise the asker would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
-    if (request.whole && stopped === undefined && next < from && this.#isPlain(log) && this.#ports.isLost(log))
+  *parts(given: CopyRequest): Generator<CopyPart, void, undefined> {
+    const { replica, followed } = this.#node;
+    const { log, from } = given;
+    const areRows = this.#areRowsBetter(given);
+    const { next = 0 } = replica.progress(log) ?? {};
+    const stopped = followed.stopOf(log);
+    this.#requireGivable(given, next, stopped, areRows);
+    const need = { log, slot: areRows ? next : from };
+    try {
+      const copy = areRows ? replica.copyOut(log) : undefined;
+      this.#open.set(given, copy);
+      for (const part of copy
+        ? this.#rows(given, copy)
+        : this.#batches(log, from, Math.min(next, stopped?.slot ?? Infinity))) {
+        if (replica.hasMachine(log)) this.#needed.set(need, this.#clock.now() + STALL_MS);
+        yield part;
+      }
+    } finally {
+      this.#open.get(given)?.close();
+      this.#open.delete(given);
+    }
+  }
+
+  /** Throws RESOURCE_EXHAUSTED if the snapshot of a copy is filling the disk. Call it while a part waits for its reader. */
+  requireSpace(request: CopyRequest): void {
+    if (this.#open.get(request)?.isTooCostly() !== true) return;
+    throw new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `the disk of the learner that gives the copy of log "${request.log}" fills while the copy is read. Give that disk more space, or write less until the copy is done`,
+    );
+  }
+
+  #requireGivable(
+    { log, from, whole }: CopyRequest,
+    next: number,
+    stopped: Stopped | undefined,
+    areRows: boolean,
+  ): void {
+    if (stopped !== undefined) {
+      const refuse = (code: SynodError['code']): SynodError =>
+        new SynodError(code, stoppedError(stopped).message).because('log-stopped');
+      // The learner that asks has not heard of the end yet, and lacks nothing.
+      if (stopped.isEnded === true) throw refuse('UNAVAILABLE');
+      if (whole && stopped.isDamaged === true) throw refuse('FAILED_PRECONDITION');
+      // A state that others do not share must not spread (R11). But a divergence may end, so the log must not be taken for lost.
+      if (from >= stopped.slot && !areRows) throw refuse(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION');
+    } else if (whole && next < from && !log.startsWith(MACHINE_LOG_PREFIX) && this.#node.missing.isLost(log))
+      // Otherwise the asker would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
       throw new SynodError(
         'OUT_OF_RANGE',
         `log "${log}" ends before slot ${next} here, and no learner has what follows`,
       );
-    if (request.whole && stopped?.isDamaged === true)
-      throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message).because('log-stopped');
-    // A divergence may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
-    if (stopped !== undefined && from >= stopped.slot && !areRows)
-      throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message).because(
-        'log-stopped',
-      );
-    const to = Math.min(next, stopped?.slot ?? Infinity);
-    if (this.#served >= SERVED_MAX)
+    if (this.#open.size >= SERVED_MAX)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${this.#served} logs are being copied from here; the limit is ${String(SERVED_MAX)}`,
+        `${this.#open.size} logs are being copied from here; the limit is ${SERVED_MAX}`,
       );
-    const need = { log, slot: areRows ? next : from };
-    this.#served++;
-    try {
-      for (const part of areRows ? this.#rows(request) : this.#batches(log, from, to)) {
-        if (this.#store.hasMachine(log)) this.#needed.set(need, this.#ports.clock.now() + STALL_MS);
-        yield part;
-      }
-    } finally {
-      this.#served--;
-    }
   }
 
-  /** The same, but rows wait for the end of a long command: in the middle of one, there is no state to give. A large session table is loaded in steps. */
-  async *partsBetweenCommands(request: CopyRequest, applier: Applier): AsyncGenerator<CopyPart, void, undefined> {
-    const parts = this.parts(request);
-    const begin = (): IteratorResult<CopyPart, void> => parts.next();
-    try {
-      const load = this.#areRowsBetter(request) ? this.#store.load(request.log) : undefined;
-      if (load?.next().done === false) await this.#ports.scheduler.run('background', request.log, load);
-      const first = this.#areRowsBetter(request)
-        ? await applier.betweenCommands(request.log, STALL_MS, begin)
-        : begin();
-      if (first.done !== true) yield first.value;
-      yield* parts;
-    } finally {
-      parts.return();
-    }
-  }
-
-  /** Throws RESOURCE_EXHAUSTED if a copy is read too slowly for the space that is left. Call it while a part waits for its reader. */
-  requirePace(request: CopyRequest): void {
-    if (this.#isTooSlow.get(request)?.() === true) throw readSlowlyError(request.log);
-  }
-
-  #isPlain(log: string): boolean {
-    return !log.startsWith(MACHINE_LOG_PREFIX) && !this.#store.hasMachine(log);
-  }
-
-  /** Rows need space beside the log that they replace. So a learner that has a healthy log gets them only if the entries are gone. */
-  #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
-    const { first = 0, next = 0 } = this.#store.progress(log) ?? {};
-    if (layout < COPY_LAYOUT || next === 0 || this.#stopped.hasDiverged(log)) return false;
-    const stopped = this.#stopped.of(log);
-    // A log that stopped at its end has healthy rows, which may be all that is left of its commands.
-    if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next)) return false;
+  /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
+  #areRowsBetter({ log: name, from, layout, whole }: CopyRequest): boolean {
+    const { replica, followed, copyLimits } = this.#node;
+    const { first = 0, next = 0 } = replica.progress(name) ?? {};
+    const log = followed.find(name);
+    if (layout < COPY_LAYOUT || next === 0 || log?.differing !== undefined) return false;
+    // A log that has stopped at its end has sound rows, which may be all that is left of its commands.
+    if (log?.fault !== undefined && (log.isDamaged || log.fault.slot < next)) return false;
     if (whole || from < first) return true;
-    // The commands need not lead to these rows any more: a restored cluster has others.
-    return from === 0 && (!this.#isPlain(log) || next > this.#limits.nearSlots);
+    // The commands of a state machine need not lead to its rows any more: a restore may have changed those.
+    return (
+      from === 0 && (name.startsWith(MACHINE_LOG_PREFIX) || replica.hasMachine(name) || next > copyLimits.nearSlots)
+    );
   }
 
-  *#rows(request: CopyRequest): Generator<CopyPart, void> {
-    const { log, from } = request;
-    const copy = this.#store.copyOut(log);
-    const { next } = copy.header;
-    // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
-    const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
-    const isPlain = this.#isPlain(log);
-    const sum = this.#newHash();
-    let dueAt = this.#ports.clock.now() + SLOW_READER.spareMs;
-    this.#isTooSlow.set(request, () => this.#ports.clock.now() > dueAt && copy.isTooCostly());
-    try {
-      yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
-      for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
-        // No copy of these rows will succeed. Once the log has stopped here, the slots below the damage are given as batches.
-        if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#ports.onDamage();
-        this.requirePace(request);
-        const now = this.#ports.clock.now();
-        const bytes = rows.reduce((all, { key, value }) => all + key.length + value.length, 0);
-        dueAt = Math.min(Math.max(dueAt, now) + bytes / SLOW_READER.bytesPerMs, now + SLOW_READER.spareMs);
-        addRows(sum, rows);
-        yield { $case: 'rows', value: { rows } };
-      }
-      yield { $case: 'end', value: { sum: sum.digest() } };
-    } finally {
-      this.#isTooSlow.delete(request);
-      copy.close();
+  *#rows(request: CopyRequest, copy: CopyOut): Generator<CopyPart, void> {
+    const { log, next, digest } = copy.header;
+    const sum = this.#node.newHash();
+    yield { $case: 'header', value: { log, from: request.from, to: next, layout: COPY_LAYOUT, digest } };
+    for (const rows of inParts(copy.rows(), this.#node.copyLimits.partBytes)) {
+      this.requireSpace(request);
+      addRows(sum, rows);
+      yield { $case: 'rows', value: { rows } };
     }
+    yield { $case: 'end', value: { sum: sum.digest() } };
   }
 
   *#batches(log: string, from: number, to: number): Generator<CopyPart, void> {
-    if (this.#store.progress(log) === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
+    const { replica, followed, copyLimits, newHash } = this.#node;
+    if (replica.progress(log) === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
     if (from > to)
       throw new SynodError(
         'OUT_OF_RANGE',
         `log "${log}" ends before slot ${to} here; a copy from slot ${from} was asked for`,
       );
-    const sum = this.#newHash();
-    yield { $case: 'header', value: { log, from, to, layout: 0, digest: NOTHING } };
+    const sum = newHash();
+    yield { $case: 'header', value: { log, from, to, layout: 0, digest: new Uint8Array(0) } };
     for (let at = from; at < to;) {
-      // Rows can take their place, now or when a divergence has ended: the log is not lost.
-      if (at < (this.#store.progress(log)?.first ?? 0) && this.#stopped.of(log)?.isDamaged !== true)
+      // Rows can take the place of dropped entries, now or when a divergence has ended, so the log is not lost.
+      if (at < (replica.progress(log)?.first ?? 0) && followed.find(log)?.isDamaged !== true)
         throw new SynodError('UNAVAILABLE', `slot ${at} of log "${log}" is gone here; ask again for its rows`);
-      const batches = this.#store.readBatches(log, at, to, this.#limits.partBytes);
+      const batches = replica.readBatches(log, at, to, copyLimits.partBytes);
+      if (batches.length === 0) throw new SynodError('INTERNAL', `slot ${at} of log "${log}" cannot be read here`);
       for (const { first, batch, ballot } of batches) {
         sum.update(batch.bytes);
         at = first + batch.count;
@@ -199,19 +170,7 @@ export class CopySource {
           value: { first, count: batch.count, values: batch.bytes, ballot: writeBallot(ballot) },
         };
       }
-      if (batches.length === 0) throw new SynodError('INTERNAL', `slot ${at} of log "${log}" cannot be read here`);
     }
     yield { $case: 'end', value: { sum: sum.digest() } };
   }
-}
-
-function isDamaged({ value }: CopiedRow): boolean {
-  return value.length === 0;
-}
-
-function readSlowlyError(log: string): SynodError {
-  return new SynodError(
-    'RESOURCE_EXHAUSTED',
-    `the copy of log "${log}" is read at less than 1 MiB a second, and the disk of the learner that gives it fills meanwhile. Give that disk more space, or write less until the copy is done`,
-  );
 }

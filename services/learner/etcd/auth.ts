@@ -1,9 +1,10 @@
 /** etcd's Auth service. Passwords become hashes here, before they enter the log. */
+import type { Change } from '../../../shared/kv/command.ts';
+import { ROOT } from '../../../shared/kv/users.ts';
+import { hashToken, makeToken } from './logins.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { readRights, ROOT, roleOf, userOf } from '../../../shared/kv/rights.ts';
-import { namesOf } from '../../../shared/kv/users.ts';
 import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
@@ -13,9 +14,10 @@ import type {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { givenHash } from './secrets.ts';
-import type { Change, ServedStore } from './served-store.ts';
+import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
+const TOKEN_BYTES = 24;
 const EVERYTHING = { permType: Permission_Type.READWRITE, key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) };
 
 export function authService(store: ServedStore): ServedService {
@@ -28,12 +30,10 @@ export function authService(store: ServedStore): ServedService {
   const hashOf = async (password: string, given: string, call: Call): Promise<string> =>
     password === '' && given !== '' ? givenHash(given) : secrets.hashPassword(password, call);
   return service(served(AuthService), {
-    authEnable: (_request, call) => change(call, { $case: 'authEnable', value: { tokenKey: secrets.newTokenKey() } }),
+    authEnable: (value, call) => change(call, { $case: 'authEnable', value }),
     authDisable: (value, call) => change(call, { $case: 'authDisable', value }),
     authStatus: async (_request, call) => {
-      const { isOn, revision } = await store.look(call, 'linearizable', (rows) => {
-        return readRights(rows);
-      });
+      const { isOn, revision } = await store.look(call, 'linearizable', ({ live }) => live.users);
       return { header: store.header(), enabled: isOn, authRevision: BigInt(revision) };
     },
     authenticate: (request, call) => authenticate(store, request, call),
@@ -44,17 +44,17 @@ export function authService(store: ServedStore): ServedService {
       return change(call, { $case: 'userAdd', value: { name, options, hashedPassword, password: '' } });
     },
     userGet: async ({ name }, call) => {
-      const user = await store.look(call, 'linearizable', (rows, _head, access) => {
+      const user = await store.look(call, 'linearizable', ({ live }, access) => {
         access.see({ user: name });
-        return userOf(rows, name);
+        return live.users.user(name);
       });
       if (user === undefined) throw new Refusal('user name not found');
       return { header: store.header(), roles: user.roles };
     },
     userList: async (_request, call) => {
-      const users = await store.read(call, 'linearizable', (rows, _head, access) => {
+      const users = await store.look(call, 'linearizable', ({ live }, access) => {
         access.manage();
-        return namesOf(rows, 'user');
+        return live.users.names('user');
       });
       return { header: store.header(), users };
     },
@@ -69,17 +69,17 @@ export function authService(store: ServedStore): ServedService {
     userRevokeRole: (value, call) => change(call, { $case: 'userRevokeRole', value }),
     roleAdd: (value, call) => change(call, { $case: 'roleAdd', value }),
     roleGet: async ({ role: name }, call) => {
-      const role = await store.look(call, 'linearizable', (rows, _head, access) => {
+      const role = await store.look(call, 'linearizable', ({ live }, access) => {
         access.see({ role: name });
-        return roleOf(rows, name);
+        return live.users.role(name);
       });
       if (role === undefined) throw new Refusal('role name not found');
       return { header: store.header(), perm: name === ROOT ? [EVERYTHING] : role.keyPermission };
     },
     roleList: async (_request, call) => {
-      const roles = await store.read(call, 'linearizable', (rows, _head, access) => {
+      const roles = await store.look(call, 'linearizable', ({ live }, access) => {
         access.manage();
-        return namesOf(rows, 'role');
+        return live.users.names('role');
       });
       return { header: store.header(), roles };
     },
@@ -97,14 +97,18 @@ async function authenticate(
   const { secrets } = store.ports;
   // Not as the caller, who may still show an old token.
   await store.catchUp(call, 'linearizable');
-  const login = store.node.view((rows) => {
-    const rights = readRights(rows);
-    if (!rights.isOn) throw new Refusal('authentication is not enabled');
-    // The user is not kept while the call waits for its hash: it may have thousands of roles.
-    const user = userOf(rows, name);
-    return user && { hash: Buffer.from(user.password).toString(), token: secrets.makeToken(rights, name, user) };
-  });
-  const isRight = login !== undefined && (await secrets.isPassword(password, login.hash, call));
-  if (!isRight) throw new Refusal('authentication failed, invalid user ID or password');
-  return { header: store.header(), token: login.token };
+  const { users } = store.node.state.live;
+  if (!users.isOn) throw new Refusal('authentication is not enabled');
+  const [hash, revision] = [users.user(name)?.password, BigInt(users.revision)];
+  const token = makeToken(secrets.cryptography.randomBytes(TOKEN_BYTES), users);
+  const failed = new Refusal('authentication failed, invalid user ID or password');
+  if (hash === undefined || !(await secrets.isPassword(password, Buffer.from(hash).toString(), call))) throw failed;
+  const request = { $case: 'login', value: hashToken(token) } as const;
+  // The log refuses the login if the password has changed while it was being checked.
+  await store.node
+    .submit({ user: name, authRevision: revision, loginRevision: revision, request }, call)
+    .catch((error: unknown) => {
+      throw error instanceof Refusal ? failed : error;
+    });
+  return { header: store.header(), token };
 }

@@ -5,7 +5,7 @@
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { textOfBytes } from '../../../shared/base/bytes.ts';
 import { partitionPoint } from '../../../shared/base/search.ts';
-import type { Bounds } from '../../../shared/kv/rows.ts';
+import type { Bounds } from '../../../shared/kv/bounds.ts';
 
 type Side = 'left' | 'right';
 

@@ -1,10 +1,9 @@
 /** Synod's Changes service: names the keys of revisions, from the history that the store has anyway. */
+import type { Access } from '../../../shared/kv/access.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Head } from '../../../shared/kv/head.ts';
-import type { Access } from '../../../shared/kv/rights.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { ChangesServiceService } from '../../../shared/wire/gen-store/synod/store/v1/changes.ts';
@@ -25,18 +24,17 @@ const OPEN_END = Uint8Array.of(0);
 export function changesService(store: ServedStore): ServedService {
   return service(served(ChangesServiceService), {
     changes: (request, call) =>
-      store.read(call, 'serializable', (rows, head, access) => changesOf({ rows, head, access }, request)),
+      store.read(call, 'serializable', (state, access) => changesOf({ state, access }, request)),
   });
 }
 
 interface Reader {
-  readonly rows: ReadableRows;
-  readonly head: Head;
+  readonly state: StoreState;
   readonly access: Access;
 }
 
 function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesResponse> {
-  const { revision, compacted } = reader.head;
+  const { revision, compacted } = reader.state.head;
   reader.access.identify();
   const [limit, part] = [Math.min(request.limit, CHANGES_MAX), textOfBytes(request.keyPart)];
   const last = Math.min(Number(request.last), revision);
@@ -49,7 +47,7 @@ function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesRespo
 }
 
 /** The newest first. */
-function* within({ rows, head, access }: Reader, first: number, last: number, part: string): Steps<Change[]> {
+function* within({ state, access }: Reader, first: number, last: number, part: string): Steps<Change[]> {
   const changes: Change[] = [];
   const add = (revision: number, key: Uint8Array, rangeEnd: Uint8Array, deleted: number): void => {
     // The right comes first, so that not even the time of the answer depends on what a hidden key contains.
@@ -58,9 +56,11 @@ function* within({ rows, head, access }: Reader, first: number, last: number, pa
     changes.push({ revision: BigInt(revision), key: copyOf(key.subarray(0, KEY_BYTES_MAX)), deleted, cut });
   };
   for (let from = first; from <= last;) {
-    const { events, marks, upTo } = new History(rows, { revision: last, markedAt: head.markedAt }, from, CHANGES_MAX);
+    // A compaction may have come during a pause.
+    if ((from = Math.max(from, state.head.compacted)) > last) break;
+    const { events, runs, upTo } = new History(state.live.events, from, last, CHANGES_MAX);
     for (const { revision, key, version } of events) add(revision, key, ONE_KEY, Number(version === 0));
-    for (const mark of marks) add(mark.revision, mark.from, mark.below.length > 0 ? mark.below : OPEN_END, mark.count);
+    for (const run of runs) add(run.revision, run.from, run.below ?? OPEN_END, run.isDeletion ? run.count : 0);
     from = upTo + 1;
     yield;
   }

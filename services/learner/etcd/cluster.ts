@@ -1,16 +1,16 @@
 /** etcd's Cluster service. The members of a store are the learners that serve it. */
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import type { Change } from '../../../shared/kv/command.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { membersOf } from '../../../shared/kv/members.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { afterChange, noLeader } from './errors.ts';
 import { wantsLeader } from './leader-check.ts';
 import { requireUserOrOperator } from './privilege.ts';
-import type { Change, ServedStore } from './served-store.ts';
+import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Of one member. Every list of members carries them. */
@@ -24,7 +24,10 @@ export type Listing = (members: Member[]) => Member[];
 
 export function clusterService(store: ServedStore, listing: Listing = (members) => members): ServedService {
   // As in etcd, these answers name no revision.
-  const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
+  const answer = ({ members }: StoreState): MemberListResponse => ({
+    header: store.header(0),
+    members: [...members.all],
+  });
   const change = async (call: Call, request: Change): Promise<MemberListResponse> => {
     await store.change(call, request);
     // Not as the caller: its token may have ended since, and that must not look like a refusal.
@@ -39,9 +42,9 @@ export function clusterService(store: ServedStore, listing: Listing = (members) 
       // Synod's client chooses its learner by this call, so a doubt is enough.
       const why = wantsLeader(call) ? store.ports.deafness() : undefined;
       if (why !== undefined) throw noLeader(why);
-      return store.look(call, linearizable ? 'linearizable' : 'serializable', (rows, _head, permits) => {
+      return store.look(call, linearizable ? 'linearizable' : 'serializable', ({ members }, permits) => {
         requireUserOrOperator(permits, call);
-        return { header: store.header(0n), members: listing(membersOf(rows)) };
+        return { header: store.header(0), members: listing([...members.all]) };
       });
     },
     memberAdd: async ({ peerURLs, isLearner }, call) => {

@@ -1,7 +1,7 @@
 /** Compacts a store by itself: its earlier revisions can be read for a while, and then give back their space. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
-import { ROOT } from '../../../shared/kv/rights.ts';
+import { ROOT } from '../../../shared/kv/users.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import type { StoreNode } from './node.ts';
 
@@ -57,15 +57,13 @@ export class Compactor {
 
   async #step(): Promise<void> {
     const { head } = this.#node;
-    // Watches take a while to read a large deletion, and would end if it were compacted.
-    const unsettled = (head.marks[0]?.revision ?? Infinity) - 1;
-    const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0), unsettled);
+    const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0));
     if (wanted <= Math.max(0, head.compacted)) return;
     // A learner that is cut off from the acceptors must not act on the revisions that it has.
     await this.#node.barrier();
     if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;
-    const authRevision = BigInt(this.#node.rights.revision);
+    const authRevision = BigInt(this.#node.state.live.users.revision);
     await this.#node.submit({ user: ROOT, authRevision, request });
   }
 

@@ -1,8 +1,10 @@
 /** etcd's Election service. */
+import { boundsOf } from '../../../shared/kv/bounds.ts';
+import type { Bounds } from '../../../shared/kv/bounds.ts';
+import type { Event } from '../../../shared/kv/events.ts';
+import { keyValueOf } from '../../../shared/kv/key-values.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { boundsOf, keyValue } from '../../../shared/kv/reading.ts';
-import type { Bounds, Event } from '../../../shared/kv/rows.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Call, Stream } from '../../../shared/wire/calls.ts';
@@ -130,7 +132,7 @@ async function observe(store: ServedStore, name: Uint8Array, stream: Stream<Lead
     if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
     else {
       at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {
-        if (event.version > 0) tell(keyValue(event.key, event, event.value));
+        if (event.version > 0) tell(keyValueOf(event));
         return event.version === 0;
       });
     }

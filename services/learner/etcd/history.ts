@@ -1,36 +1,31 @@
 /** Reads the history of a store for its watches, a bounded step at a time. */
+import { isWithin } from '../../../shared/kv/bounds.ts';
+import type { Bounds } from '../../../shared/kv/bounds.ts';
+import type { Event, Events, Run } from '../../../shared/kv/events.ts';
 import { isBelow, textOfKey, withText } from '../../../shared/base/key-text.ts';
 import { partitionPoint } from '../../../shared/base/search.ts';
-import type { Head } from '../../../shared/kv/head.ts';
-import { marksOf, placeAfter } from '../../../shared/kv/marks.ts';
-import { isWithin } from '../../../shared/kv/reading.ts';
-import { placeIn, readEvent, rowKeys } from '../../../shared/kv/rows.ts';
-import type { Bounds, Event, Mark, Place } from '../../../shared/kv/rows.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 
-/** Of the events of one step. A revision is always read to its end. */
+/** A step ends after the revision in which its events reach this size. */
 const BYTES_MAX = 4 * 1024 * 1024;
 /** After so many comparisons of events with bounds, an index is worth its cost. */
 const COMPARED_MAX = 10_000;
 
-/**
- * All events of the revisions from `from` up to `upTo`, except those for which `marks` stand. Only `upTo` can have
- * marks.
- */
+/** A revision with more events than this is not read here. It is described by its runs, and each watch reads what it needs of them. */
+const REVISION_EVENTS_MAX = 1_000;
+
+/** All events of the revisions from `from` up to `upTo`, except that `runs` stand for those of `upTo` if it is large. */
 export class History {
   readonly from: number;
   readonly upTo: number;
   readonly events: Event[] = [];
-  readonly marks: readonly Mark[];
+  runs: readonly Run[] = [];
   #compared = 0;
   #byKey: { readonly key: Uint8Array; readonly text: string; readonly event: Event }[] | undefined;
 
-  /** Reads the revisions from `from` up to that of the head, or the first of them if there are many. */
-  constructor(rows: ReadableRows, head: Pick<Head, 'revision' | 'markedAt'>, from: number, eventsMax: number) {
-    const marks = head.markedAt < from ? [] : firstMarks(rows, from, head.revision);
+  /** Reads the revisions from `from` up to `last`, or the first of them if there are many. */
+  constructor(events: Events, from: number, last: number, eventsMax: number) {
     this.from = from;
-    this.upTo = this.#read(rows, marks, marks[0]?.revision ?? head.revision, eventsMax);
-    this.marks = marks.filter(({ revision }) => revision <= this.upTo);
+    this.upTo = this.#read(events, last, eventsMax);
   }
 
   /** In the order in which they happened. */
@@ -51,31 +46,21 @@ export class History {
   }
 
   /** Returns the last revision that it has read. */
-  #read(rows: ReadableRows, marks: readonly Mark[], end: number, eventsMax: number): number {
-    let bytes = 0;
-    let last = this.from;
-    let first: Place = { revision: this.from, sub: 0 };
-    for (const mark of [...marks, undefined]) {
-      const below = mark ?? { revision: end + 1, sub: 0 };
-      for (const { key, value } of rows.range(rowKeys.event(first), rowKeys.event(below))) {
-        const { revision } = placeIn(key);
-        if ((this.events.length >= eventsMax || bytes >= BYTES_MAX) && revision > last) return last;
-        last = revision;
-        this.events.push(readEvent(value));
-        bytes += value.length;
+  #read(events: Events, end: number, eventsMax: number): number {
+    let [bytes, last, lastBegins] = [0, this.from, 0];
+    for (const event of events.between({ revision: this.from, sub: 0 }, { revision: end + 1, sub: 0 })) {
+      if (event.revision > last) {
+        if (this.events.length >= eventsMax || bytes >= BYTES_MAX) return last;
+        [last, lastBegins] = [event.revision, this.events.length];
       }
-      if (mark !== undefined) first = placeAfter(mark);
+      if (this.events.length - lastBegins === REVISION_EVENTS_MAX || bytes >= 4 * BYTES_MAX) {
+        this.events.length = lastBegins;
+        this.runs = [...events.runs(last)];
+        return last;
+      }
+      this.events.push(event);
+      bytes += event.key.length + event.size;
     }
     return end;
   }
-}
-
-/** Those of the first of these revisions that has any. */
-function firstMarks(rows: ReadableRows, from: number, to: number): Mark[] {
-  const marks: Mark[] = [];
-  for (const mark of marksOf(rows, from, to)) {
-    if (mark.revision !== (marks[0] ?? mark).revision) break;
-    marks.push(mark);
-  }
-  return marks;
 }

@@ -1,15 +1,16 @@
 /**
- * Synod's Install service. What must not differ between learners is settled here: the time, the key for tokens, the
- * hash of a password.
+ * Synod's Install service. What must not differ between learners is settled here: the least TTL, and the hash of a password.
  */
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { stagedBytes } from '../../../shared/kv/install.ts';
 import { InstallRequest, InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import type { InstallPart, InstallPublish } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import { Install } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type {
+  InstallPart,
+  InstallPublish,
+  InstallResponse,
+} from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { requireInstaller } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
@@ -20,7 +21,9 @@ import type { Call } from '../../../shared/wire/calls.ts';
  * slot.
  */
 const STEP_BYTES_MAX = LIMITS.valueBytesMax - 32 * 1024;
-const NO_ROOM = 'the install exceeds the quota of the store, or the disk of a learner';
+/** An install leaves the rest of the memory for indexes to the parts that are on their way. */
+const INDEX_PART_MAX = 0.9;
+const NO_ROOM = 'the install exceeds the quota of the store, or the disk or memory of a learner';
 
 export function installService(store: ServedStore): ServedService {
   return service(served(InstallServiceService), {
@@ -29,37 +32,35 @@ export function installService(store: ServedStore): ServedService {
       if (InstallRequest.encode(request).finish().length > STEP_BYTES_MAX) throw new Refusal('request is too large');
       if (request.step?.$case === 'publish') store.settings.onManaging?.('install', '', call);
       const value = await settled(store, request, call);
-      const { response } = await store.node.submit({ request: { $case: 'install', value } }, call);
-      if (response?.$case !== 'install') throw new Error('a step of an install has no answer');
-      return response.value;
+      const { install } = await store.node.submit({ request: { $case: 'install', value } }, call);
+      return install as InstallResponse;
     },
   });
 }
 
-async function settled(store: ServedStore, { id, step }: InstallRequest, call: Call): Promise<Install> {
-  const plain = (given: InstallRequest['step']): Install => ({ ...Install.create(), request: { id, step: given } });
+async function settled(store: ServedStore, { id, step }: InstallRequest, call: Call): Promise<InstallRequest> {
   if (step === undefined) throw new Refusal('the install names no step');
-  if (step.$case === 'part') return plain({ $case: 'part', value: await admitted(store, id, step.value) });
-  if (step.$case !== 'publish') return plain(step);
+  if (step.$case === 'part') return { id, step: { $case: 'part', value: await admitted(store, id, step.value) } };
+  if (step.$case !== 'publish') return { id, step };
   // The last part may have filled the store, which would then refuse its first put.
   await requireRoom(store, id);
-  const value = await hashed(store, step.value, call);
-  return {
-    ...plain({ $case: 'publish', value }),
-    unixMs: BigInt(store.ports.unixMs()),
-    tokenKey: store.ports.secrets.newTokenKey(),
-  };
+  return { id, step: { $case: 'publish', value: await hashed(store, step.value, call) } };
 }
 
-/** The new state must fit into the quota by itself: the one that it replaces does not count. */
+/** The new state must fit into the quota by itself. Its index must also fit beside that of the state which it replaces. */
 async function requireRoom({ node, settings }: ServedStore, id: bigint): Promise<void> {
   const quota = (await settings.quotaNow?.()) ?? settings.quotaBytes;
-  if (node.view((rows) => stagedBytes(rows, id)) >= quota) throw new Refusal(NO_ROOM);
+  const { staged, live, installs } = node.state;
+  if (staged === undefined || installs.last !== Number(id)) return;
+  const { indexBytes, indexBytesMax } = node.ports.learner.replica;
+  const lacksMemory =
+    indexBytes - live.memoryBytes >= indexBytesMax / 2 || indexBytes >= INDEX_PART_MAX * indexBytesMax;
+  if (staged.events.bytes >= quota || lacksMemory) throw new Refusal(NO_ROOM);
 }
 
 async function admitted(store: ServedStore, id: bigint, part: InstallPart): Promise<InstallPart> {
   await requireRoom(store, id);
-  if (store.node.disk !== 'enough') throw new Refusal(NO_ROOM);
+  if (store.node.shortage === 'disk') throw new Refusal(NO_ROOM);
   const ttlMin = BigInt(store.settings.ttlMin);
   for (const { record } of part.records)
     if (record?.$case === 'lease' && record.value.grantedTtl < ttlMin) record.value.grantedTtl = ttlMin;

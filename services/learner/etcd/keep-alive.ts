@@ -2,8 +2,7 @@
  * A stream of renewals. Those that come together are one request in the log, and are answered together. They go on at
  * once, but their answers leave in the order of the requests, and so does a failure.
  */
-import { numberAt } from '../../../shared/base/bytes.ts';
-import { ID_BYTES, packIds } from '../../../shared/kv/renewals.ts';
+import { ID_BYTES, packIds } from '../../../shared/kv/leases.ts';
 import { putVarint } from '../../../shared/machine/bytes.ts';
 import type { Listener, Stream } from '../../../shared/wire/calls.ts';
 import { LeaseKeepAliveResponse, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -19,8 +18,8 @@ const AT_ONCE: Renewing = (renew) => renew();
 interface Renewed {
   readonly header: ResponseHeader;
   readonly ids: readonly bigint[];
-  /** The seconds that the lease at this place lives again. */
-  readonly ttlAt: (at: number) => number;
+  /** The seconds that each lease lives again. */
+  readonly ttls: readonly number[];
 }
 
 export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
@@ -59,30 +58,24 @@ export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
   async #renew(ids: readonly bigint[]): Promise<Promise<Renewed>[]> {
     // A learner that has just started may be behind what it showed before. The rest of this tick's messages come first.
     await this.#store.catchUp(this.#stream, 'serializable').finally(() => (this.#gathered = undefined));
-    this.#isOneByOne = this.#store.node.rights.isOn;
-    const requests = this.#isOneByOne
-      ? ids.map((ID) => this.#request([ID], 'leaseKeepAlive'))
-      : [this.#request(ids, 'renew')];
+    this.#isOneByOne = this.#store.node.state.live.users.isOn;
+    const requests = this.#isOneByOne ? ids.map((ID) => this.#request([ID])) : [this.#request(ids)];
     for (const request of requests) request.catch(() => undefined);
     return requests;
   }
 
-  async #request(ids: readonly bigint[], kind: 'leaseKeepAlive' | 'renew'): Promise<Renewed> {
+  async #request(ids: readonly bigint[]): Promise<Renewed> {
     const store = this.#store;
     const { renewing = AT_ONCE } = store.ports;
     // As of before the renewal: a lease that ended at revision 3 was not alive at 4.
     const header = store.header();
-    const change =
-      kind === 'renew' ? { $case: kind, value: packIds(ids) } : { $case: kind, value: { ID: ids[0] ?? 0n } };
-    const { response } = await renewing(() => store.change(this.#stream, change));
-    if (response?.$case === 'renew')
-      return { header, ids, ttlAt: (at) => numberAt(response.value.ttls, at * ID_BYTES) };
-    return { header, ids, ttlAt: () => (response?.$case === 'leaseKeepAlive' ? Number(response.value.TTL) : 0) };
+    const { ttls = [] } = await renewing(() => store.change(this.#stream, { $case: 'renew', value: packIds(ids) }));
+    return { header, ids, ttls };
   }
 
-  #answer({ header, ids, ttlAt }: Renewed): void {
+  #answer({ header, ids, ttls }: Renewed): void {
     for (let at = 0; at < ids.length; at++)
-      this.#stream.send({ header, ID: ids[at] as bigint, TTL: BigInt(ttlAt(at)) });
+      this.#stream.send({ header, ID: ids[at] as bigint, TTL: BigInt(ttls[at] ?? 0) });
   }
 }
 

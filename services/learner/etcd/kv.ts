@@ -1,164 +1,113 @@
-/** etcd's KV service. */
+/** etcd's KV service. Changes go through the store's log. Reads, and the answers to changes, come from the store at this learner. */
+import { Answer, streamRange } from '../../../shared/kv/answer.ts';
+import type { Fields } from '../../../shared/kv/answer.ts';
+import type { Result } from '../../../shared/kv/apply.ts';
 import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/kv/checks.ts';
+import type { KeyChange } from '../../../shared/kv/command.ts';
 import { isSwept } from '../../../shared/kv/compaction.ts';
-import { readHead } from '../../../shared/kv/head.ts';
-import type { Head } from '../../../shared/kv/head.ts';
+import { requireRevision } from '../../../shared/kv/limits.ts';
 import { hasFilters, isSorted } from '../../../shared/kv/range.ts';
-import type { AnswerRows } from '../../../shared/kv/reading.ts';
-import type { Access } from '../../../shared/kv/rights.ts';
+import type { Hold } from '../../../shared/kv/range.ts';
+import { Reader } from '../../../shared/kv/reader.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
-import { isReadOnly, readOnlyTxn } from '../../../shared/kv/txn.ts';
+import { chooseBranch, flatten, isReadOnly } from '../../../shared/kv/txn.ts';
+import type { Branch } from '../../../shared/kv/txn.ts';
+import type { LongAnswer } from '../../../shared/kv/answer.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Pieces, sendPaced } from '../../../shared/wire/calls.ts';
 import type { Call, Stream } from '../../../shared/wire/calls.ts';
-import { orEncoded, withSharedWriter } from '../../../shared/wire/encoded.ts';
+import { orEncoded } from '../../../shared/wire/encoded.ts';
 import {
   KVService,
-  PutResponse,
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
-  TxnResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { served } from '../../../shared/wire/raw.ts';
-import { Answer, streamed } from './answer.ts';
-import type { Deletion } from './answer.ts';
+import { keepingBytes, served } from '../../../shared/wire/raw.ts';
 import { afterChange, unsupported } from './errors.ts';
-import type { LongAnswer } from './reads.ts';
 import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 
-/** Operations of one transaction, as in etcd. */
+/** Operations in one list of a transaction, as in etcd. */
 const OPS_MAX = 128;
+/** The answers to all requests of a command are made together, so one that is longer than this is read while it is sent. */
+const CHANGE_ANSWER_BYTES = 32 * 1024;
 
 const DEFINITION = {
   ...KVService,
   range: orEncoded(KVService.range),
   rangeStream: orEncoded(KVService.rangeStream),
-  deleteRange: orEncoded(KVService.deleteRange),
-  put: withSharedWriter(KVService.put, PutResponse),
-  txn: orEncoded(withSharedWriter(KVService.txn, TxnResponse)),
+  put: orEncoded(keepingBytes(KVService.put)),
+  deleteRange: orEncoded(keepingBytes(KVService.deleteRange)),
+  txn: orEncoded(keepingBytes(KVService.txn)),
 };
 
 export function kvService(store: ServedStore): ServedService {
   return service(served(DEFINITION), {
     range: (request, call) => {
       checkRange(request);
-      return store.read(call, consistencyOf(request), (rows, head, access) =>
-        readRange(store, request, rows, head, access),
-      );
+      return store.read(call, consistencyOf(request), (state, access, hold) => {
+        access.read(request.key, request.rangeEnd);
+        return readRange(store, state, request, hold);
+      });
     },
-    rangeStream: (request, stream) => streamRange(store, request, stream),
-    put: async (request, call) => {
-      checkPut(request);
-      const { response, revision } = await store.change(call, { $case: 'put', value: request });
-      return { header: store.header(revision), prevKv: response?.$case === 'put' ? response.value.prevKv : undefined };
+    rangeStream: (request, stream) => sendRange(store, request, stream),
+    put: (value, call) => {
+      checkPut(value);
+      return changeKeys(store, call, { $case: 'put', value, bytes: value.bytes });
     },
-    deleteRange: async (request, call) => {
-      requireKey(request);
-      const { response: done, revision } = await store.change(call, { $case: 'deleteRange', value: request });
-      const { deleted, prevKvs } = done?.$case === 'deleteRange' ? done.value : { deleted: 0n, prevKvs: [] };
-      const response = { header: store.header(revision), deleted, prevKvs };
-      if (!lacksValues({ request, response })) return response;
-      return withPrevious(store, call, revision, [{ request, response }], (answer) => answer.ofDeletion(response));
+    deleteRange: (value, call) => {
+      requireKey(value);
+      return changeKeys(store, call, { $case: 'deleteRange', value, bytes: value.bytes });
     },
-    txn: async (request, call) => {
-      checkTxn(request, OPS_MAX);
-      if (isReadOnly(request)) return readTxn(store, request, call);
-      const { response: done, revision } = await store.change(call, { $case: 'txn', value: request });
-      const { succeeded, responses } = done?.$case === 'txn' ? done.value : { succeeded: false, responses: [] };
-      const response = { header: store.header(revision), succeeded, responses };
-      const deletions = deletionsIn(request, response);
-      if (!deletions.some(lacksValues)) return response;
-      return withPrevious(store, call, revision, deletions, (answer) => answer.ofTxn(response));
+    txn: (value, call) => {
+      checkTxn(value, OPS_MAX);
+      return isReadOnly(value)
+        ? readTxn(store, value, call)
+        : changeKeys(store, call, { $case: 'txn', value, bytes: value.bytes });
     },
     compact: async (request, call) => {
       const { revision } = await store.change(call, { $case: 'compaction', value: request });
-      if (request.physical) await store.node.until(isSwept, call.timeoutMs);
+      if (request.physical) await store.node.until(({ head }) => isSwept(head), call.timeoutMs);
       return { header: store.header(revision) };
     },
   });
 }
 
-/** Not a closure: the first call of each new generator function takes longer than a get. */
-function* readRange(
+/** Resolves with the encoded response. */
+export function changeKeys(store: ServedStore, call: Call, change: KeyChange): Promise<Buffer | Pieces> {
+  return store.change(call, change, (result, reader) => {
+    if (change.$case === 'put' && !change.value.prevKv) return store.encodedHeader(result.revision);
+    const answered = store.node.reads.runNow(
+      call,
+      (_state, hold) => answerChange(store, change, result, reader, hold),
+      reader.store,
+    );
+    // The change has taken effect, so no error from here on may look like a refusal.
+    return answered.then(
+      (answer) => (answer instanceof Pieces ? new Pieces(answer.length, piecesAfterChange(answer)) : answer),
+      (error: unknown) => Promise.reject(afterChange(error)),
+    );
+  });
+}
+
+function* answerChange(
   store: ServedStore,
-  request: RangeRequest,
-  rows: AnswerRows,
-  head: Head,
-  access: Access,
+  change: KeyChange,
+  result: Result,
+  ofCommand: Reader,
+  hold: Hold,
 ): Steps<Buffer | LongAnswer> {
-  access.read(request.key, request.rangeEnd);
-  const answer = new Answer(rows, store.node.reads.counts);
-  return answer.ofRange(store.encodedHeader(head.revision), yield* answer.range(head, request));
-}
-
-function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<Buffer | Pieces> {
-  const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
-  // As in etcd, one with an inner transaction is linearizable.
-  const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
-  return store.read(call, consistencyOf({ serializable }), function* (rows, head, access) {
-    yield* access.txn(request);
-    // Inner transactions may name no key, and still make a long answer.
-    if (ops.some((op) => op?.$case === 'requestTxn')) access.identify();
-    const answer = new Answer(rows, store.node.reads.counts);
-    const response = yield* readOnlyTxn(rows, head, request, (range) => answer.range(head, range));
-    return answer.ofTxn({ ...response, header: store.header(BigInt(head.revision)) });
-  });
-}
-
-/** The answer of a Range in parts, all of one revision. The last one has the header and the count. */
-async function streamRange(store: ServedStore, asked: RangeRequest, stream: Stream<Buffer>): Promise<void> {
-  checkRange(asked);
-  // A target without an order sorts nothing.
-  const request = { ...asked, sortTarget: asked.sortOrder === Order.NONE ? Target.KEY : asked.sortTarget };
-  if (isSorted(request)) throw unsupported('RangeStream does not support custom sort orders');
-  if (hasFilters(request)) throw unsupported('RangeStream does not support revision filters');
-  await store.catchUp(stream, consistencyOf(request));
-  const snapshot = await store.node.reads.snapshot(stream);
-  try {
-    const { rows } = snapshot;
-    const head = readHead(rows);
-    store.accessOf(rows, stream).read(request.key, request.rangeEnd);
-    const answers = streamed(rows, head, request, store.header(BigInt(head.revision)));
-    let step = await snapshot.next(answers);
-    for (; step.done !== true; step = await snapshot.next(answers)) if (!(await sendPaced(stream, step.value))) return;
-    stream.send(step.value);
-    stream.end();
-  } catch (error) {
-    throw snapshot.fail(error);
-  } finally {
-    snapshot.close();
-  }
-}
-
-function lacksValues({ request, response }: Deletion): boolean {
-  return request.prevKv && response.prevKvs.length < response.deleted;
-}
-
-/**
- * Reads the values that large deletions left out. The caller's token may have ended since, and that must not look like
- * a refusal.
- */
-function withPrevious(
-  store: ServedStore,
-  call: Call,
-  revision: bigint,
-  deletions: readonly Deletion[],
-  finish: (answer: Answer) => Buffer | LongAnswer,
-): Promise<Buffer | Pieces> {
-  const sendable = store.node.reads.run(call, function* (rows) {
-    const answer = new Answer(rows);
-    yield* answer.addPrevious(Number(revision), deletions);
-    return finish(answer);
-  });
-  return sendable.then(
-    (answer) => (answer instanceof Pieces ? new Pieces(answer.length, piecesAfterChange(answer)) : answer),
-    (error: unknown) => {
-      throw afterChange(error);
-    },
-  );
+  const { revision, changes = 0, branch } = result;
+  const before = ofCommand.movedTo({ revision: changes > 0 ? revision : revision + 1, sub: 0 });
+  const answer = new Answer(hold);
+  let fields: Fields;
+  if (change.$case === 'put') fields = yield* answer.put(before, change.value);
+  else if (change.$case === 'deleteRange') fields = yield* answer.deleteRange(before, change.value, changes);
+  else fields = yield* answer.txn(before, branch as Branch);
+  return answer.finish(store.encodedHeader(revision), fields, CHANGE_ANSWER_BYTES);
 }
 
 async function* piecesAfterChange({ pieces }: Pieces): AsyncGenerator<Uint8Array, void> {
@@ -169,13 +118,53 @@ async function* piecesAfterChange({ pieces }: Pieces): AsyncGenerator<Uint8Array
   }
 }
 
-/** Those that found keys, in the order in which they were done. */
-function deletionsIn({ success, failure }: TxnRequest, { succeeded, responses }: TxnResponse): Deletion[] {
-  return (succeeded ? success : failure).flatMap(({ request }, at): Deletion[] => {
-    const response = responses[at]?.response;
-    if (request?.$case === 'requestTxn' && response?.$case === 'responseTxn')
-      return deletionsIn(request.value, response.value);
-    if (request?.$case !== 'requestDeleteRange' || response?.$case !== 'responseDeleteRange') return [];
-    return response.value.deleted > 0n ? [{ request: request.value, response: response.value }] : [];
+function* readRange(
+  store: ServedStore,
+  state: StoreState,
+  request: RangeRequest,
+  hold: Hold,
+): Steps<Buffer | LongAnswer> {
+  const header = store.encodedHeader(state.head.revision);
+  const answer = new Answer(hold);
+  return answer.finish(header, yield* answer.range(Reader.at(state, request.revision), request));
+}
+
+function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<Buffer | Pieces> {
+  const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
+  // As in etcd, a transaction with an inner one is linearizable.
+  const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
+  return store.read(call, consistencyOf({ serializable }), (state, access, hold) => {
+    access.txn(request);
+    // Inner transactions may name no key, and still make a long answer.
+    if (ops.some((op) => op?.$case === 'requestTxn')) access.identify();
+    return answerReadOnly(store, state, request, hold);
   });
+}
+
+function* answerReadOnly(
+  store: ServedStore,
+  state: StoreState,
+  request: TxnRequest,
+  hold: Hold,
+): Steps<Buffer | LongAnswer> {
+  const [head, reader] = [{ ...state.head }, Reader.at(state)];
+  const branch = yield* chooseBranch(reader, request);
+  for (const { request: op } of flatten(branch)) if (op?.$case === 'requestRange') requireRevision(head, op.value);
+  const answer = new Answer(hold);
+  return answer.finish(store.encodedHeader(head.revision), yield* answer.txn(reader, branch));
+}
+
+/** The answer to a range in several messages, all of one revision. The last one has the header and the count. */
+async function sendRange(store: ServedStore, asked: RangeRequest, stream: Stream<Buffer>): Promise<void> {
+  checkRange(asked);
+  // A target without an order sorts nothing.
+  const request = { ...asked, sortTarget: asked.sortOrder === Order.NONE ? Target.KEY : asked.sortTarget };
+  if (isSorted(request)) throw unsupported('RangeStream does not support custom sort orders');
+  if (hasFilters(request)) throw unsupported('RangeStream does not support revision filters');
+  await store.catchUp(stream, consistencyOf(request));
+  const { state, reads } = store.node;
+  store.accessOf(stream).read(request.key, request.rangeEnd);
+  const responses = streamRange(Reader.at(state, request.revision), request, store.encodedHeader(state.head.revision));
+  for await (const response of reads.open(stream).all(responses)) if (!(await sendPaced(stream, response))) return;
+  stream.end();
 }

@@ -1,5 +1,6 @@
 /** etcd's Lease service. */
-import { keysOf, leaseOf, leasesOf } from '../../../shared/kv/leases.ts';
+import { keyToBytes } from '../../../shared/kv/bounds.ts';
+import { Pace } from '../../../shared/kv/steps.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -25,12 +26,18 @@ export function leaseService(store: ServedStore): ServedService {
       return new KeepAlive(store, stream);
     },
     leaseTimeToLive: async ({ ID, keys: withKeys }, call) => {
-      const found = await store.read(call, 'linearizable', function* (rows, head, access) {
-        yield* access.seeLeases(withKeys ? [ID] : []);
-        const lease = leaseOf(rows, ID);
-        const keys = withKeys ? yield* keysOf(rows, head, ID) : [];
-        if (lease === undefined) return undefined;
-        return { ttl: lease.ttl, deadline: (yield* node.deadlines(rows))(ID, lease), keys };
+      const found = await store.read(call, 'linearizable', function* (state, _access, hold) {
+        // A long request may have detached some of the keys, at a revision that nobody can see yet.
+        while (withKeys && state.isChanging) yield;
+        const { leases } = state.live;
+        if (withKeys) store.accessOf(call).seeLease(ID);
+        const [lease, keys, pace] = [leases.get(ID), [] as Uint8Array[], new Pace()];
+        for (const key of withKeys ? leases.keysOf(ID) : []) {
+          hold(key.length);
+          keys.push(keyToBytes(key));
+          if (pace.isPauseAfter(key.length)) yield;
+        }
+        return lease && { ...lease, keys };
       });
       const header = store.header();
       if (found === undefined) return { header, ID, TTL: -1n, grantedTTL: 0n, keys: [] };
@@ -40,12 +47,16 @@ export function leaseService(store: ServedStore): ServedService {
       return { header, ID, TTL, grantedTTL: BigInt(found.ttl), keys: found.keys };
     },
     leaseLeases: async (_request, call) => {
-      const leases = await store.read(call, 'linearizable', function* (rows, _head, access) {
-        // First, so that an unauthenticated client causes no long read.
+      const leases = await store.read(call, 'linearizable', function* ({ live }, access, hold) {
         access.identify();
-        const ids = yield* leasesOf(rows, yield* node.deadlines(rows));
-        yield* access.seeLeases(ids);
-        return ids;
+        const [all, pace] = [[] as { readonly id: bigint; readonly deadline: number }[], new Pace()];
+        for (const lease of live.leases.all()) {
+          access.seeLease(lease.id);
+          hold(0);
+          all.push(lease);
+          if (pace.isPauseAfter(0)) yield;
+        }
+        return all.sort((a, b) => a.deadline - b.deadline).map(({ id }) => id);
       });
       return { header: store.header(), leases: leases.map((ID) => ({ ID })) };
     },

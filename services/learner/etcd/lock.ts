@@ -3,11 +3,17 @@
  * lease, and it is the turn of the one that was made first. A key that is gone, because its lease is over or its owner
  * left, makes way for the next.
  */
+import { copyOf } from '../../../shared/base/bytes.ts';
+import { boundsOf, keyToText } from '../../../shared/kv/bounds.ts';
+import { keyValueOf } from '../../../shared/kv/key-values.ts';
+import { select } from '../../../shared/kv/range.ts';
+import { eachKey, oneKey, Reader } from '../../../shared/kv/reader.ts';
+import { Pieces } from '../../../shared/wire/calls.ts';
+import { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { changeKeys } from './kv.ts';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { requireKey } from '../../../shared/kv/checks.ts';
-import { range } from '../../../shared/kv/range.ts';
-import { boundsOf, find } from '../../../shared/kv/reading.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -20,7 +26,7 @@ import {
   RangeRequest_SortTarget as Target,
   TxnRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Compare, RequestOp, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { afterChange, cancelled } from './errors.ts';
 import { consistencyOf } from './served-store.ts';
@@ -86,13 +92,8 @@ export async function ifCreatedAt(
     compare: [madeAt(key, revision), ...(other === undefined ? [] : [madeAt(other.key, other.createRevision)])],
     failure: [{ request: { $case: 'requestRange', value: { key } } }],
   });
-  const result = await store.change(call, { $case: 'txn', value: { ...request, success } });
-  const response = result.response?.$case === 'txn' ? result.response.value : undefined;
-  return {
-    succeeded: response?.succeeded === true,
-    responses: response?.responses ?? [],
-    header: store.header(result.revision),
-  };
+  const answer = await changeKeys(store, call, { $case: 'txn', value: { ...request, success } });
+  return TxnResponse.decode(answer instanceof Pieces ? Buffer.concat(await Array.fromAsync(answer.pieces)) : answer);
 }
 
 /**
@@ -113,7 +114,7 @@ export async function waitUntilFirst(
       const which = { maxCreateRevision: ticket.revision - 1n, sortOrder: Order.DESCEND, keysOnly: true };
       const { kv: before, revision } = await first(store, call, name, which);
       ahead = before;
-      if (before === undefined) return (await present(store, call, ticket.key))?.createRevision === ticket.revision;
+      if (before === undefined) return (await createdAt(store, call, ticket.key)) === ticket.revision;
       await deletion(store, call, before.key, revision);
       if (call.isCancelled) throw cancelled();
     }
@@ -147,16 +148,25 @@ export async function first(
 ): Promise<{ readonly kv: KeyValue | undefined; readonly revision: number }> {
   const { from: key, below: rangeEnd } = lineOf(name);
   const request = RangeRequest.fromPartial({ key, rangeEnd, limit: 1n, sortTarget: Target.CREATE, ...which });
-  const { kvs, header } = await store.read(call, consistencyOf(request), (rows, head, access) => {
+  return store.read(call, consistencyOf(request), function* (state, access, hold) {
     access.read(request.key, request.rangeEnd);
-    return range(rows, head, request);
+    const [reader, { revision }] = [Reader.at(state, request.revision), state.head];
+    let kv: KeyValue | undefined;
+    yield* eachKey(select(reader, request, hold), (found) => {
+      const event = reader.eventOf(found.state);
+      kv = keyValueOf(request.keysOnly ? { ...event, key: copyOf(event.key), value: NOTHING } : event);
+    });
+    return { kv, revision };
   });
-  return { kv: kvs[0], revision: Number(header?.revision ?? 0n) };
 }
 
-/** The key as it is now. */
-function present(store: ServedStore, call: Call, key: Uint8Array): Promise<KeyValue | undefined> {
-  return store.look(call, 'linearizable', (rows, head) => find(rows, head, key));
+/** The revision that created the key, if it exists. */
+function createdAt(store: ServedStore, call: Call, key: Uint8Array): Promise<bigint | undefined> {
+  return store.read(call, 'linearizable', function* (state) {
+    let create: bigint | undefined;
+    yield* eachKey(Reader.at(state).pages(oneKey(keyToText(key))), (found) => (create = BigInt(found.state.create)));
+    return create;
+  });
 }
 
 /** Resolves when the key, which was there at this revision, is deleted, or the caller has left. */

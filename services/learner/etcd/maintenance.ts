@@ -1,12 +1,11 @@
 /** etcd's Maintenance service, as far as it means something here. */
+import { Reader } from '../../../shared/kv/reader.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { hashAt } from '../../../shared/kv/hash.ts';
-import type { Head } from '../../../shared/kv/head.ts';
-import { alarmsOf } from '../../../shared/kv/machine.ts';
-import { membersOf, MOVE_LEADER_VERSION } from '../../../shared/kv/members.ts';
+import { hashKeys } from '../../../shared/kv/hash.ts';
 import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
@@ -36,15 +35,16 @@ const PAGE_BYTES = 4_096;
  * What counts towards the quota, as in etcd. Free pages belong to no store here, and a compaction alone lowers it. In whole
  * pages, and never 0: etcdctl divides by it.
  */
-export function dbSizeOf({ bytes }: Pick<Head, 'bytes'>): number {
-  return Math.max(1, Math.ceil(bytes / PAGE_BYTES)) * PAGE_BYTES;
+export function dbSizeOf({ live }: StoreState): number {
+  return Math.max(1, Math.ceil(live.events.bytes / PAGE_BYTES)) * PAGE_BYTES;
 }
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {
   const hashKV = async (revision: bigint, call: Call): Promise<HashKVResponse> => {
-    const found = await store.read(call, 'serializable', function* (rows, head, access) {
+    const found = await store.read(call, 'serializable', function* (state, access) {
       access.manage();
-      return { ...(yield* hashAt(rows, head, revision)), compacted: head.compacted };
+      const [reader, { compacted }] = [Reader.at(state, revision), state.head];
+      return { hash: yield* hashKeys(reader), revision: reader.place.revision - 1, compacted };
     });
     return {
       header: store.header(),
@@ -55,23 +55,23 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
   };
   return service(served(MaintenanceService), {
     alarm: async (value, call) => {
-      const { response, revision } = await store.change(call, { $case: 'alarm', value });
-      return { header: store.header(revision), alarms: response?.$case === 'alarm' ? response.value.alarms : [] };
+      const { alarms = [], revision } = await store.change(call, { $case: 'alarm', value });
+      return { header: store.header(revision), alarms: [...alarms] };
     },
     status: async (_request, call) => {
       // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at
       // once.
-      await store.look(call, 'serializable', (_rows, _head, access) => requireUserOrOperator(access, call));
+      await store.look(call, 'serializable', (_state, access) => requireUserOrOperator(access, call));
       const hasLeader = await store.leader.hasLeader();
-      return store.look(call, 'serializable', (rows) => {
-        const own = membersOf(rows).find(({ ID }) => ID === store.identity.member);
+      return store.look(call, 'serializable', (state) => {
+        const own = state.members.all.find(({ ID }) => ID === store.identity.member);
         const slots = BigInt(status.applied());
         const header = store.header();
         return {
           header,
           version: ETCD_VERSION,
-          dbSize: BigInt(dbSizeOf(store.node.head)),
-          dbSizeInUse: BigInt(store.node.head.bytes),
+          dbSize: BigInt(dbSizeOf(state)),
+          dbSizeInUse: BigInt(state.live.events.bytes),
           dbSizeQuota: BigInt(store.settings.quotaBytes),
           leader: hasLeader ? status.leader() : 0n,
           raftIndex: slots,
@@ -79,7 +79,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
           raftTerm: header.raftTerm,
           errors: [
             ...(hasLeader ? [] : [new Refusal('no leader').message]),
-            ...alarmsOf(rows).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${nameOf(alarm)} `),
+            ...state.members.alarms.map(({ memberID, alarm }) => `memberID:${memberID} alarm:${nameOf(alarm)} `),
           ],
           isLearner: own?.isLearner === true,
           storageVersion: ETCD_VERSION,
@@ -103,10 +103,9 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     snapshot: (_request, stream) => sendSnapshot(store, stream),
     // Every learner takes writes, so this moves only the name. Tools that replace members wait for that.
     moveLeader: async ({ targetID }, call) => {
-      await store.look(call, 'linearizable', (_rows, _head, access) => access.manage());
+      await store.look(call, 'linearizable', (_state, access) => access.manage());
       if (status.leader() !== store.identity.member) throw new Refusal('not leader');
       if (!status.answering().includes(targetID)) throw new Refusal('bad leader transferee');
-      if (store.node.ports.version() < MOVE_LEADER_VERSION) throw unsupported('upgrade all learners first');
       await store.change(call, { $case: 'moveLeader', value: targetID });
       return { header: undefined };
     },

@@ -1,8 +1,9 @@
 /** This learner among the members of a store. Clients find the other members by that list. */
+import type { Change } from '../../../shared/kv/command.ts';
 import type { Log } from '../../../shared/base/log.ts';
-import { isStarted, membersOf, namedLeader } from '../../../shared/kv/members.ts';
+import { isStarted } from '../../../shared/kv/members.ts';
 import type { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Change, ServedStore } from './served-store.ts';
+import type { ServedStore } from './served-store.ts';
 
 export class OwnMember {
   readonly #store: ServedStore;
@@ -22,14 +23,14 @@ export class OwnMember {
 
   /** The ids of those of these learners that are in the list. One that was taken over keeps the id that its operator was told. */
   idsOf(learners: readonly number[]): bigint[] {
-    const members = this.#store.node.view(membersOf);
+    const members = this.#store.node.state.members.all;
     return learners.toSorted((a, b) => a - b).flatMap((learner) => this.#find(members, learner)?.ID ?? []);
   }
 
   /** Which of these learners clients take for the leader: the one that `MoveLeader` has named, or else the first. */
   leaderAmong(learners: readonly number[]): bigint {
     const ids = this.idsOf(learners);
-    const named = this.#store.node.view(namedLeader);
+    const named = this.#store.node.state.members.namedLeader;
     return ids.find((id) => id === named) ?? ids[0] ?? this.#usualId(Math.min(...learners));
   }
 
@@ -51,14 +52,14 @@ export class OwnMember {
   async publish(url: string): Promise<void> {
     const { node } = this.#store;
     await node.ready();
-    const next = (): Change | undefined => this.#next(node.view(membersOf), url);
+    const next = (): Change | undefined => this.#next(node.state.members.all, url);
     if (next() === undefined) return;
     // An operator may have changed the list a moment ago.
     await node.barrier();
     const request = next();
     if (request === undefined) return;
     await node.submit({ request });
-    this.#note(this.#find(node.view(membersOf), this.#learner));
+    this.#note(this.#find(node.state.members.all, this.#learner));
   }
 
   #next(members: readonly Member[], url: string): Change | undefined {

@@ -2,10 +2,9 @@
  * Who may have a whole store with its password hashes, and who may replace it. Unlike etcd's calls, these are not open
  * while login is off.
  */
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import type { Access } from '../../../shared/kv/access.ts';
+import { ROOT } from '../../../shared/kv/users.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { readRights, ROOT } from '../../../shared/kv/rights.ts';
-import type { Access } from '../../../shared/kv/rights.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -14,10 +13,10 @@ import type { Call } from '../../../shared/wire/calls.ts';
  * Whether the caller has proved that it is root or an operator. While login is on, it throws a Refusal for anybody
  * else. While it is off, only a credential proves anything: one of the cluster, or root's certificate from `etcd.ca`.
  */
-export function isPrivileged(store: ServedStore, rows: ReadableRows, call: Call): boolean {
+export function isPrivileged(store: ServedStore, call: Call): boolean {
   if (isOperator(call)) return true;
-  if (!readRights(rows).isOn) return call.hasCertificate && call.caller?.name === `client ${ROOT}`;
-  store.accessOf(rows, call).manage();
+  if (!store.node.state.live.users.isOn) return call.hasCertificate && call.caller?.name === `client ${ROOT}`;
+  store.accessOf(call).manage();
   return true;
 }
 
@@ -31,6 +30,5 @@ export function requireUserOrOperator(access: Access, call: Call): void {
 /** Throws a Refusal unless the caller may replace the store. */
 export async function requireInstaller(store: ServedStore, call: Call): Promise<void> {
   await store.catchUp(call, 'linearizable');
-  const may = store.node.view((rows) => isPrivileged(store, rows, call));
-  if (!may) throw new Refusal('only root or an operator may install a state');
+  if (!isPrivileged(store, call)) throw new Refusal('only root or an operator may install a state');
 }

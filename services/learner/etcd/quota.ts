@@ -1,9 +1,9 @@
-/** Raises the alarm NOSPACE, which ends all growth, before a store outgrows its quota or the disk of this learner. */
-import { readHead } from '../../../shared/kv/head.ts';
-import { stateOf } from '../../../shared/kv/reading.ts';
+/** Raises the alarm NOSPACE, which ends all growth, before a store outgrows its quota, or the disk or memory of this learner. */
+import { keyToText } from '../../../shared/kv/bounds.ts';
+import type { Change } from '../../../shared/kv/command.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
-import type { StoreNode } from './node.ts';
+import type { Shortage, StoreNode } from './node.ts';
 
 export interface QuotaSettings {
   /** Bytes of keys and values; above it, nothing more is taken. */
@@ -11,7 +11,7 @@ export interface QuotaSettings {
   /** The quota as a quorum has it, where people can change it: this learner may be behind. */
   readonly quotaNow?: () => Promise<number>;
   /** Told before this learner raises the alarm. */
-  readonly onNoSpace?: (cause: 'quota' | 'disk') => void;
+  readonly onNoSpace?: (cause: 'quota' | Shortage) => void;
 }
 
 interface Store {
@@ -31,13 +31,10 @@ export class Quota {
     this.#store = store;
   }
 
-  /**
-   * Whether the store would reach its quota with so many more bytes, or the disk has room for little more than
-   * deletions.
-   */
+  /** Whether the store would reach its quota with this many more bytes, or this learner has room for little more than deletions. */
   needsAlarm(growth: number, quota = this.#store.settings.quotaBytes): boolean {
-    const { head, disk } = this.#store.node;
-    return head.full === 0 && (head.bytes + growth >= quota || disk === 'nearly full');
+    const { state, shortage } = this.#store.node;
+    return !state.members.isFull && (state.live.events.bytes + growth >= quota || shortage !== undefined);
   }
 
   /** Raises the alarm, if it is still needed. */
@@ -46,7 +43,7 @@ export class Quota {
     // The alarm counts at all learners, so it must not go by an earlier quota.
     if (!this.needsAlarm(growth, await settings.quotaNow?.())) return;
     // One command is enough for all who wait.
-    if (this.#alarm === undefined) settings.onNoSpace?.(node.disk === 'nearly full' ? 'disk' : 'quota');
+    if (this.#alarm === undefined) settings.onNoSpace?.(node.shortage ?? 'quota');
     this.#alarm ??= node.submit({ request: { $case: 'noSpace', value: identity.member } }).finally(() => {
       this.#alarm = undefined;
     });
@@ -58,19 +55,21 @@ export class Quota {
  * Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do
  * inner transactions.
  */
-export function growthBy(node: StoreNode, request: Request['request'] | RequestOp['request']): number {
+export function growthBy(state: StoreState, request: Change | RequestOp['request']): number {
   switch (request?.$case) {
     case 'put':
     case 'requestPut': {
       const { key, value, ignoreValue } = request.value;
       // The new revision has a copy of the value.
-      const size = ignoreValue ? node.view((rows) => stateOf(rows, readHead(rows), key)?.size) : value.length;
+      const size = ignoreValue ? state.live.newest(keyToText(key))?.size : value.length;
       return key.length + (size ?? 0);
     }
     case 'txn':
     case 'requestTxn': {
       const { success, failure } = request.value;
-      return Math.max(...[success, failure].map((ops) => ops.reduce((sum, op) => sum + growthBy(node, op.request), 0)));
+      return Math.max(
+        ...[success, failure].map((ops) => ops.reduce((sum, op) => sum + growthBy(state, op.request), 0)),
+      );
     }
     case 'leaseGrant':
       return LEASE_BYTES;

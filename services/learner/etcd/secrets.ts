@@ -1,13 +1,8 @@
-/** Passwords, tokens and random ids. A token is signed with a key that the store holds, so every learner accepts it. */
+/** The hashes of passwords, and random ids. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
 import { BCRYPT_COST, BCRYPT_COSTS, isUsableBcrypt, PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
-import { userOf } from '../../../shared/kv/rights.ts';
-import type { Asker, Rights } from '../../../shared/kv/rights.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
-import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { cancelled } from './errors.ts';
 import { Semaphore } from './semaphore.ts';
 
@@ -15,8 +10,6 @@ export interface Cryptography {
   readonly randomBytes: (length: number) => Buffer;
   /** SHA-256. */
   readonly newHash: () => Hash;
-  /** HMAC with SHA-256. */
-  readonly sign: (key: Uint8Array, data: Uint8Array) => Buffer;
   readonly scrypt: (password: string, salt: Buffer, length: number) => Promise<Buffer>;
   /** A hash with a new salt, in the form `$2a$`. */
   readonly bcrypt: (password: Buffer, cost: number) => Promise<string>;
@@ -42,10 +35,6 @@ export class Secrets {
     return (this.cryptography.randomBytes(8).readBigUInt64BE() >> 1n) | 1n;
   }
 
-  newTokenKey(): Buffer {
-    return this.cryptography.randomBytes(HASH_BYTES);
-  }
-
   /** What the store keeps of a password. As in etcd, one that bcrypt would cut short is refused. */
   async hashPassword(password: string, call: Call): Promise<string> {
     const bytes = Buffer.from(password);
@@ -67,22 +56,6 @@ export class Secrets {
     return this.#isEqual(await this.#inTurn(call, scrypt), hash);
   }
 
-  /** It is valid as long as the user has this password. It ends with the revision of the rights. */
-  makeToken({ tokenKey, revision }: Rights, name: string, user: User): string {
-    const said = Buffer.from(name).toString('base64url');
-    return `${said}.${this.#sign(tokenKey, said, user).toString('base64url')}.${revision}`;
-  }
-
-  /** The user to whom this token was given. Throws a Refusal for one that this store did not sign, or that ended. */
-  readToken(rows: ReadableRows, { tokenKey, revision }: Rights, token: string): Asker {
-    const [said = '', signature = ''] = token.split('.');
-    const name = Buffer.from(said, 'base64url').toString();
-    const user = userOf(rows, name);
-    if (user === undefined || !this.#isEqual(this.#sign(tokenKey, said, user), signature))
-      throw new Refusal('invalid auth token');
-    return { user: name, revision };
-  }
-
   async #inTurn<T>(call: Call, hash: () => Promise<T>): Promise<T> {
     await this.#hashing.acquire(call.source);
     try {
@@ -91,10 +64,6 @@ export class Secrets {
     } finally {
       this.#hashing.release();
     }
-  }
-
-  #sign(key: Uint8Array, text: string, { password }: User): Buffer {
-    return this.cryptography.sign(key, Buffer.concat([Buffer.from(`${text}.`), password]));
   }
 
   #isEqual(bytes: Buffer, base64url: string): boolean {
@@ -112,14 +81,4 @@ export function givenHash(hashedPassword: string): string {
     'INVALID_ARGUMENT',
     `hashedPassword must be a hash of bcrypt with a cost from ${min} to ${max}, in base64`,
   );
-}
-
-/**
- * Whether the token says that it was made after these rights. That is not signed: it is a reason to catch up, and
- * allows nothing.
- */
-export function isNewer(token: string, { isOn, revision }: Rights): boolean {
-  const made = Number(token.split('.')[2]);
-  // The revision rises when users are switched off, but not when they are switched on.
-  return isOn ? made > revision : made >= revision;
 }

@@ -1,61 +1,43 @@
-/** etcd's Snapshot: the store at one revision, in the format of shared/kv/snapshot.ts. */
+/** etcd's `Snapshot`: the store at one revision, in the format of `shared/kv/snapshot.ts`. */
 import { CHECKSUM_BYTES, paddingAfter } from '../../../shared/kv/snapshot.ts';
-import { beginning, PART_BYTES, partOf } from '../../../shared/kv/snapshot-parts.ts';
-import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { snapshotParts } from '../../../shared/kv/snapshot-parts.ts';
 import { sendPaced } from '../../../shared/wire/calls.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
+import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Stream } from '../../../shared/wire/calls.ts';
 
-const NOTHING = new Uint8Array(0);
+/** Most clients take no message above 4 MiB. */
+const MESSAGE_BYTES = 1024 * 1024;
 
 export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotResponse>): Promise<void> {
+  const { node } = store;
+  const taken = await store.read(stream, 'linearizable', function* (state) {
+    // The leases must be those of the revision, and a long request may have changed them already.
+    while (state.isChanging) yield;
+    const parts = snapshotParts(state, { now: node.now, withHashes: isPrivileged(store, stream) });
+    return { parts, read: node.reads.open(stream, state), header: store.header(), bytes: state.live.events.bytes };
+  });
   const sum = store.ports.secrets.cryptography.newHash();
   let size = 0;
-  let header: SnapshotResponse['header'];
-  /**
-   * `left`: bytes that are to follow; nobody knows exactly. All of `bytes` goes to the stream at once, where the server
-   * counts it (R14).
-   */
-  const send = (bytes: Uint8Array, left: number): Promise<boolean> => {
-    for (let at = 0; at < bytes.length; at += PART_BYTES) {
-      const message = { header, remainingBytes: BigInt(left), blob: bytes.subarray(at, at + PART_BYTES), version: '' };
-      header = undefined;
-      if (at + PART_BYTES >= bytes.length) return sendPaced(stream, message);
-      stream.send(message);
+  /** Nobody knows exactly how many bytes are `left`. */
+  const send = async (bytes: Uint8Array, left: number): Promise<boolean> => {
+    for (let at = 0; at < bytes.length; at += MESSAGE_BYTES) {
+      const header = size === 0 ? taken.header : undefined;
+      const blob = bytes.subarray(at, at + MESSAGE_BYTES);
+      size += blob.length;
+      if (!(await sendPaced(stream, { header, remainingBytes: BigInt(left), blob, version: '' }))) return false;
     }
-    return Promise.resolve(true);
+    return true;
   };
-  const add = (bytes: Uint8Array, left: number): Promise<boolean> => {
+  const add = (bytes: Uint8Array): Promise<boolean> => {
     sum.update(bytes);
-    size += bytes.length;
-    return send(bytes, Math.max(CHECKSUM_BYTES, left));
+    return send(bytes, Math.max(CHECKSUM_BYTES, taken.bytes - size));
   };
-  // These two return before the caller has taken anything: a function that waited would keep its records, which nothing
-  // counts.
-  const begin = async (): Promise<{ revision: number; bytes: number; sent: Promise<boolean> }> => {
-    const { revision, bytes, records } = await store.read(stream, 'linearizable', function* (rows, head) {
-      const withHashes = isPrivileged(store, rows, stream);
-      const records = yield* beginning(rows, head, store.node, withHashes);
-      return { revision: head.revision, bytes: head.bytes, records };
-    });
-    header = store.header(BigInt(revision));
-    return { revision, bytes, sent: add(records, bytes) };
-  };
-  const goOn = async (from: Uint8Array): Promise<{ next: Uint8Array | undefined; sent: Promise<boolean> }> => {
-    const { records, next } = await store.read(stream, 'serializable', (rows, head) => {
-      // It throws if the caller has lost the right meanwhile.
-      isPrivileged(store, rows, stream);
-      return partOf(rows, head, from, revision);
-    });
-    return { next, sent: add(records, bytes - size) };
-  };
-  const { revision, bytes, sent } = await begin();
-  if (!(await sent)) return;
-  for (let from: Uint8Array | undefined = NOTHING; from !== undefined;) {
-    const part = await goOn(from);
-    if (!(await part.sent)) return;
-    from = part.next;
+  for await (const part of taken.read.all(taken.parts)) {
+    // This throws if the caller has lost the right meanwhile.
+    isPrivileged(store, stream);
+    if (!(await add(part))) return;
   }
-  if ((await add(paddingAfter(size), 0)) && (await send(sum.digest(), 0))) stream.end();
+  if ((await add(paddingAfter(size))) && (await send(sum.digest(), 0))) stream.end();
 }

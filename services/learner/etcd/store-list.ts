@@ -7,27 +7,27 @@ import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
-import type { StoppedLogs } from '../stopped.ts';
+import type { FollowedLogs } from '../followed-logs.ts';
 
 /** Every store asks for its own entry, so the list is decoded only once for each change. */
 const known = new WeakMap<Replica, { readonly slots: number; readonly byLog: ReadonlyMap<string, StoreEntry> }>();
 
 /** By the names of their logs. Throws SynodError if the list has to be read and cannot be. */
-export function listedStores(store: Replica): ReadonlyMap<string, StoreEntry> {
-  const slots = store.progress(STORES_LOG)?.next ?? 0;
-  const last = known.get(store);
+export function listedStores(replica: Replica): ReadonlyMap<string, StoreEntry> {
+  const slots = replica.progress(STORES_LOG)?.next ?? 0;
+  const last = known.get(replica);
   if (last?.slots === slots) return last.byLog;
-  const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
+  const { stores } = decodeJson(replica.ask(STORES_LOG, encodeJson({}))) as StoresList;
   const byLog = new Map(stores.map((entry) => [storeLog(entry.number), entry]));
-  known.set(store, { slots, byLog });
+  known.set(replica, { slots, byLog });
   return byLog;
 }
 
 const BUSY: ReadonlySet<SynodError['code']> = new Set(['RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED']);
 
 interface Learner {
-  readonly store: Replica;
-  readonly stopped: Pick<StoppedLogs, 'of'>;
+  readonly replica: Replica;
+  readonly followed: Pick<FollowedLogs, 'stopOf'>;
   readonly logs: { of(log: string): ReplicatedLog };
 }
 
@@ -36,11 +36,11 @@ interface Learner {
  * given the port of a deleted one, which a learner that is behind serves a little longer: what a client writes or reads
  * there must not concern the old one.
  */
-export function unlessDeleted({ store, stopped, logs }: Learner, log: string): ReplicatedLog {
+export function unlessDeleted({ replica, followed, logs }: Learner, log: string): ReplicatedLog {
   const [own, list] = [logs.of(log), logs.of(STORES_LOG)];
   const isDeleted = (): boolean => {
     try {
-      return !listedStores(store).has(log);
+      return !listedStores(replica).has(log);
     } catch (error) {
       // While the log that says which stores there are is stopped here, the stores go on.
       if (!(error instanceof SynodError)) throw error;
@@ -51,7 +51,7 @@ export function unlessDeleted({ store, stopped, logs }: Learner, log: string): R
     try {
       await list.barrier(timeoutMs);
     } catch (error) {
-      if (stopped.of(STORES_LOG) !== undefined) return;
+      if (followed.stopOf(STORES_LOG) !== undefined) return;
       // That this learner is busy or behind says nothing about the cluster: `LeaderCheck` must not take it for one
       // without a leader.
       const code =
@@ -70,7 +70,8 @@ export function unlessDeleted({ store, stopped, logs }: Learner, log: string): R
     return result;
   };
   return {
-    execute: (command, deadline) => guarded(own.execute(command, deadline), deadline.timeoutMs, 'unknown'),
+    execute: (command, deadline, onApplied) =>
+      guarded(own.execute(command, deadline, onApplied), deadline.timeoutMs, 'unknown'),
     barrier: (timeoutMs) => guarded(own.barrier(timeoutMs), timeoutMs, 'none'),
   };
 }

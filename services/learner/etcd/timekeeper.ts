@@ -7,7 +7,7 @@
  * to the other one, and takes over once that has been silent for a while.
  */
 import type { Head } from '../../../shared/kv/head.ts';
-import type { Advance } from '../../../shared/kv/leases.ts';
+import type { Advance } from '../../../shared/kv/lease-clock.ts';
 
 /** After so long a learner moves a clock that another one moved last. Milliseconds. */
 const SILENCE_MS = 300;

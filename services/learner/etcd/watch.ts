@@ -2,21 +2,21 @@
  * etcd's Watch service. Answers of one stream leave in one order: a watch is announced before its events, and a
  * progress answer stands behind all events that it covers.
  */
+import { boundsOf } from '../../../shared/kv/bounds.ts';
+import type { Event } from '../../../shared/kv/events.ts';
+import { keyValueOf } from '../../../shared/kv/key-values.ts';
+import { PREVIOUS_BYTES_MAX } from '../../../shared/kv/limits.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import { compareBytes } from '../../../shared/base/batch.ts';
 import type { Permit } from '../../../shared/base/budget.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Watcher } from './watches.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { PREVIOUS_BYTES_MAX } from '../../../shared/kv/deletions.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { readHead } from '../../../shared/kv/head.ts';
-import { boundsOf, eventAt, keyValue } from '../../../shared/kv/reading.ts';
-import type { Event } from '../../../shared/kv/rows.ts';
 import { encoded, orEncoded } from '../../../shared/wire/encoded.ts';
 import { Event_EventType } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event as SentEvent } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -38,7 +38,6 @@ const METHODS = { watch: orEncoded(watch) };
 
 /** Stands for no watch, and for all of a stream. */
 const NO_WATCH = -1n;
-const NOTHING = new Uint8Array(0);
 const NO_ANSWER = WatchResponse.create();
 /** Longer answers are encoded for each watch, so that none of them stays in memory. */
 const SHARED_BYTES_MAX = 64 * 1024;
@@ -213,12 +212,9 @@ class WatchStream {
   /** Why a watch cannot be, as etcd says it. */
   #whyNot(request: WatchCreateRequest): string | undefined {
     const { key, rangeEnd, startRevision, watchId } = request;
-    const { node } = this.#store;
     if (startRevision < 0n) return new Refusal('mvcc: required revision has been compacted').message;
     try {
-      node.view((rows) => {
-        this.#store.accessOf(rows, this.#stream).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
-      });
+      this.#store.accessOf(this.#stream).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
     } catch (error) {
       if (error instanceof Refusal) return cancelReasonOf(error);
       throw error;
@@ -244,11 +240,11 @@ class WatchStream {
       bounds: { from: copyOf(from), below: below === undefined ? undefined : copyOf(below) },
       readsPrevious: prevKv,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
-      take: (events, revision, rows, isPart) => {
+      take: (events, revision, state, isPart) => {
         const open = this.#open.get(key);
         if (open === undefined) return;
         open.isFresh = true;
-        const previous = prevKv ? rows : undefined;
+        const previous = prevKv ? state : undefined;
         if (open.largeBytes > 0)
           return this.#sendPart(open, listsOf(toSent(events, previous)), revision, fragment, isPart);
         if (events.length === 0) return;
@@ -259,10 +255,10 @@ class WatchStream {
           this.#write(part.sent.answer);
         }
       },
-      measure: (events, revision, rows) => {
+      measure: (events, revision, state) => {
         const open = this.#open.get(key);
         if (open === undefined) return;
-        for (const { length } of listsOf(toSent(events, prevKv ? rows : undefined))) open.largeBytes += length;
+        for (const { length } of listsOf(toSent(events, prevKv ? state : undefined))) open.largeBytes += length;
         // Its caller cannot get this revision, and must list the keys anew. That is what clients do after a compaction.
         if (open.largeBytes > REVISION_BYTES_MAX) this.#compacted(open, revision + 1);
       },
@@ -389,7 +385,7 @@ class WatchStream {
   }
 
   #answer(response: Partial<WatchResponse>, revision?: number): WatchResponse {
-    const header = this.#store.header(revision === undefined ? undefined : BigInt(revision));
+    const header = this.#store.header(revision);
     return { ...NO_ANSWER, header, ...response };
   }
 }
@@ -408,24 +404,19 @@ function codeName(code: string): string {
   return code.toLowerCase().replaceAll(/(?:^|_)([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** `rows`: given if the caller wants to see what was there before, as far as that can still be read. */
-function toSent(events: readonly Event[], rows: ReadableRows | undefined): SentEvent[] {
-  const compacted = rows === undefined ? Infinity : readHead(rows).compacted;
-  return events.map((event) => oneToSent(event, compacted < event.revision ? rows : undefined));
-}
-
-function oneToSent(event: Event, rows: ReadableRows | undefined): SentEvent {
-  const { key, revision, version, value, before } = event;
-  const isDelete = version === 0;
-  const state = isDelete ? { revision, create: 0, version: 0, lease: 0n } : event;
-  let previous = rows === undefined ? undefined : eventAt(rows, before);
-  // As it was before this revision, which may have changed the key twice.
-  while (rows !== undefined && previous?.revision === revision) previous = eventAt(rows, previous.before);
-  return {
-    type: isDelete ? Event_EventType.DELETE : Event_EventType.PUT,
-    kv: keyValue(key, state, isDelete ? NOTHING : value),
-    prevKv: previous === undefined || previous.version === 0 ? undefined : keyValue(key, previous, previous.value),
-  };
+/** `state` is given if the caller wants to see what was there before, as far as that is not compacted. */
+function toSent(events: readonly Event[], state: StoreState | undefined): SentEvent[] {
+  return events.map((event) => {
+    const { revision, version } = event;
+    const history =
+      state !== undefined && state.head.compacted < revision && version !== 1 ? state.live.events : undefined;
+    let previous = history?.require(event.before);
+    // Before 0.3.0, one revision could change a key twice.
+    while (previous?.revision === revision)
+      previous = previous.version === 1 ? undefined : history?.require(previous.before);
+    const type = version === 0 ? Event_EventType.DELETE : Event_EventType.PUT;
+    return { type, kv: keyValueOf(event), prevKv: previous && keyValueOf(previous) };
+  });
 }
 
 /** The events as encoded fields of answers, in lists that fit into one. */

@@ -3,16 +3,15 @@
  * on the scheduler, until it has caught up. A watch whose client does not read falls behind, and is then no more than
  * its next revision (R14).
  */
+import { isWithin, overlap } from '../../../shared/kv/bounds.ts';
+import type { Bounds } from '../../../shared/kv/bounds.ts';
+import type { Event, Events, Run } from '../../../shared/kv/events.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
 import { ANSWER_BYTES, whenAnswersFit } from '../../../shared/base/answers.ts';
 import type { Answering } from '../../../shared/base/answers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { readHead } from '../../../shared/kv/head.ts';
-import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
-import { eventAt, overlap } from '../../../shared/kv/reading.ts';
-import type { Bounds, Event, Mark } from '../../../shared/kv/rows.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import { Damage, StoreDamage } from '../../../shared/replica/damage.ts';
+import { Damage, ReplicaDamage } from '../../../shared/replica/damage.ts';
 import { ByBounds } from './by-bounds.ts';
 import { logStopped } from './errors.ts';
 import { History } from './history.ts';
@@ -20,8 +19,8 @@ import { History } from './history.ts';
 export interface WatchPorts extends Answering {
   /** Whose work this is for the scheduler. */
   readonly name: string;
-  /** Reads the rows of the store as they are now. */
-  readonly view: <T>(read: (rows: ReadableRows) => T) => T;
+  /** Reads the store as it is now. */
+  readonly view: <T>(read: (state: StoreState) => T) => T;
   /** Has changes come without delay, until the returned function is called. */
   readonly attend?: () => () => void;
 }
@@ -38,9 +37,9 @@ export interface Watcher {
    * Takes all events up to `revision` that it has not had. A large revision comes in parts; `isPart` is true for all
    * but the last one, which may be empty.
    */
-  readonly take: (events: readonly Event[], revision: number, rows: ReadableRows, isPart: boolean) => void;
+  readonly take: (events: readonly Event[], revision: number, state: StoreState, isPart: boolean) => void;
   /** If given, it is shown all parts of a large revision before it takes the first. It needs no room for that. */
-  readonly measure?: (events: readonly Event[], revision: number, rows: ReadableRows) => void;
+  readonly measure?: (events: readonly Event[], revision: number, state: StoreState) => void;
   /** What it should have had next is compacted. It gets nothing more. */
   readonly compacted: (revision: number) => void;
   /** The store cannot be read here any more, or `take` has thrown. It gets nothing more. */
@@ -60,9 +59,9 @@ interface Watch {
 }
 
 interface Large {
-  readonly items: readonly (Event | Mark)[];
+  readonly items: readonly (Event | Run)[];
   pass: 'measure' | 'take';
-  nextPart: (rows: ReadableRows) => Part;
+  nextPart: (state: StoreState) => Part;
 }
 
 interface Part {
@@ -164,7 +163,7 @@ export class Watches {
     }
     // A write to one stream can drain another, whose watches then resume.
     this.#isAdvancing = true;
-    this.#view((rows) => this.#giveNew(rows, before + 1));
+    this.#view((state) => this.#giveNew(state, before + 1));
     this.#isAdvancing = false;
     this.#catchUp();
     this.#tellListeners();
@@ -186,13 +185,14 @@ export class Watches {
    * A watch whose keys have no event stays synced, however much the others take: otherwise a compaction could end it
    * for nothing.
    */
-  #giveNew(rows: ReadableRows, from: number): void {
-    const head = readHead(rows);
+  #giveNew(state: StoreState, from: number): void {
+    const { head } = state;
     if (head.revision < from) return;
     this.#revision = head.revision;
     // After a state transfer, what happened meanwhile may be compacted.
-    const history = from < head.compacted ? undefined : new History(rows, head, from, EVENTS_MAX.synced);
-    const isPlain = history?.upTo === head.revision && history.marks.length === 0;
+    const history =
+      from < head.compacted ? undefined : new History(state.live.events, from, head.revision, EVENTS_MAX.synced);
+    const isPlain = history?.upTo === head.revision && history.runs.length === 0;
     // This runs for every command, so it must not look at the watches of other keys.
     const concerned = isPlain ? this.#synced.containing(history.events.map(({ key }) => key)) : this.#synced.all();
     let bytesLeft = SYNCED_BYTES_MAX;
@@ -200,7 +200,7 @@ export class Watches {
       if (watch.state !== 'synced') continue;
       watch.next = Math.max(watch.next, from);
       if (history === undefined) this.#file(watch);
-      else bytesLeft -= this.#give(watch, history, rows, bytesLeft > 0 && !this.#ports.answers.isFull);
+      else bytesLeft -= this.#give(watch, history, state, bytesLeft > 0 && !this.#ports.answers.isFull);
     }
   }
 
@@ -216,11 +216,10 @@ export class Watches {
    */
   *#readOn(creditBytes: number): Steps<void> {
     for (const first of this.#behind) {
-      const history = this.#view((rows) => {
-        const { markedAt } = readHead(rows);
-        return this.#endIfCompacted(first, rows)
+      const history = this.#view((state) => {
+        return this.#endIfCompacted(first, state)
           ? undefined
-          : new History(rows, { revision: this.#known(), markedAt }, first.next, EVENTS_MAX.behind);
+          : new History(state.live.events, first.next, this.#known(), EVENTS_MAX.behind);
       });
       if (history === undefined) continue;
       for (const watch of [...this.#behind]) {
@@ -231,7 +230,8 @@ export class Watches {
           return;
         }
         creditBytes -=
-          this.#view((rows) => (this.#endIfCompacted(watch, rows) ? 0 : this.#give(watch, history, rows, true))) ?? 0;
+          this.#view((state) => (this.#endIfCompacted(watch, state) ? 0 : this.#give(watch, history, state, true))) ??
+          0;
         yield;
       }
       this.#tellListeners();
@@ -241,27 +241,27 @@ export class Watches {
   }
 
   /** Gives whole revisions, as many as it takes at a time. Returns their size. */
-  #give(watch: Watch, history: History, rows: ReadableRows, mayGive: boolean): number {
+  #give(watch: Watch, history: History, state: StoreState, mayGive: boolean): number {
     const { watcher, next } = watch;
     const wanted = history.within(watcher.bounds).filter((event) => event.revision >= next && watcher.wants(event));
-    const marks = history.marks.filter((mark) => mark.revision >= next && concerns(mark, watcher));
-    if (wanted.length === 0 && marks.length === 0) watch.next = Math.max(next, history.upTo + 1);
+    const runs = history.runs.filter((run) => run.revision >= next && concerns(run, watcher));
+    if (wanted.length === 0 && runs.length === 0) watch.next = Math.max(next, history.upTo + 1);
     else if (!watcher.hasRoom()) {
       this.#set(watch, 'full');
       return 0;
     } else if (mayGive) {
       let bytes = 0;
-      const over = wanted.find((event) => (bytes += sizeOf(event, watcher, rows)) > TAKEN_BYTES_MAX);
-      const below = over?.revision ?? marks[0]?.revision ?? history.upTo + 1;
+      const over = wanted.find((event) => (bytes += sizeOf(event, watcher, state)) > TAKEN_BYTES_MAX);
+      const below = over?.revision ?? runs[0]?.revision ?? history.upTo + 1;
       const events = below > history.upTo ? wanted : wanted.filter(({ revision }) => revision < below);
       watch.next = below;
-      if (events.length > 0) this.#hand(watch, () => watcher.take(events, below - 1, rows, false));
+      if (events.length > 0) this.#hand(watch, () => watcher.take(events, below - 1, state, false));
       else if (watch.state === 'behind') {
-        const items = [...wanted, ...marks].filter(({ revision }) => revision === below);
+        const items = [...wanted, ...runs].filter(({ revision }) => revision === below);
         this.#giveLarge(
           watch,
           items.sort((a, b) => a.sub - b.sub),
-          rows,
+          state,
         );
         return bytes;
       }
@@ -273,12 +273,12 @@ export class Watches {
   }
 
   /** A watch of a few keys need not wait for those that get all of a large deletion. */
-  #giveLarge(watch: Watch, items: readonly (Event | Mark)[], rows: ReadableRows): void {
+  #giveLarge(watch: Watch, items: readonly (Event | Run)[], state: StoreState): void {
     const { watcher, next: revision } = watch;
-    const { events, isLast } = partsOf(items, watcher)(rows);
+    const { events, isLast } = partsOf(items, watcher)(state);
     if (isLast) {
       watch.next++;
-      if (events.length > 0) this.#hand(watch, () => watcher.take(events, revision, rows, false));
+      if (events.length > 0) this.#hand(watch, () => watcher.take(events, revision, state, false));
       return this.#file(watch);
     }
     watch.large = { items, pass: watcher.measure ? 'measure' : 'take', nextPart: partsOf(items, watcher) };
@@ -303,7 +303,7 @@ export class Watches {
       }
       hasWaited = false;
       while (watch.state === 'in parts') {
-        this.#view((rows) => this.#givePart(watch, rows));
+        this.#view((state) => this.#givePart(watch, state));
         yield;
       }
       this.#catchUp();
@@ -312,17 +312,17 @@ export class Watches {
     this.#isGivingParts = false;
   }
 
-  #givePart(watch: Watch, rows: ReadableRows): void {
+  #givePart(watch: Watch, state: StoreState): void {
     const { watcher, next: revision, large } = watch;
-    if (large === undefined || this.#endIfCompacted(watch, rows)) return;
+    if (large === undefined || this.#endIfCompacted(watch, state)) return;
     if (large.pass === 'take' && !watcher.hasRoom()) return this.#set(watch, 'full');
-    const { events, isLast } = large.nextPart(rows);
+    const { events, isLast } = large.nextPart(state);
     if (large.pass === 'measure') {
-      this.#hand(watch, () => watcher.measure?.(events, revision, rows));
+      this.#hand(watch, () => watcher.measure?.(events, revision, state));
       if (isLast) [large.pass, large.nextPart] = ['take', partsOf(large.items, watcher)];
       return;
     }
-    if (events.length > 0 || isLast) this.#hand(watch, () => watcher.take(events, revision, rows, !isLast));
+    if (events.length > 0 || isLast) this.#hand(watch, () => watcher.take(events, revision, state, !isLast));
     if (!isLast) return;
     watch.large = undefined;
     watch.next++;
@@ -334,15 +334,15 @@ export class Watches {
       give();
     } catch (error) {
       // Damage goes to the view, which stops the log, so that a state transfer repairs it (R16).
-      if (error instanceof Damage || error instanceof StoreDamage) throw error;
+      if (error instanceof Damage || error instanceof ReplicaDamage) throw error;
       // This runs while the log is applied, which must go on.
       this.delete(watcher);
       watcher.stopped(error);
     }
   }
 
-  #endIfCompacted({ watcher, next }: Watch, rows: ReadableRows): boolean {
-    const { compacted } = readHead(rows);
+  #endIfCompacted({ watcher, next }: Watch, state: StoreState): boolean {
+    const { compacted } = state.head;
     if (next >= compacted) return false;
     this.delete(watcher);
     watcher.compacted(compacted);
@@ -366,7 +366,7 @@ export class Watches {
   }
 
   #known(): number {
-    return (this.#revision ??= this.#ports.view((rows) => readHead(rows).revision));
+    return (this.#revision ??= this.#ports.view((state) => state.head.revision));
   }
 
   #tellListeners(): void {
@@ -378,7 +378,7 @@ export class Watches {
   }
 
   /** Where the store cannot be read, its log has stopped, and so do all watches. */
-  #view<T>(read: (rows: ReadableRows) => T): T | undefined {
+  #view<T>(read: (state: StoreState) => T): T | undefined {
     try {
       return this.#ports.view(read);
     } catch (error) {
@@ -389,43 +389,39 @@ export class Watches {
   }
 }
 
-/** Whether the mark may have deleted keys of which this watcher wants to hear. */
-function concerns(mark: Mark, { bounds, wants }: Watcher): boolean {
-  return wants({ version: 0 }) && overlap(mark, bounds);
+/** Whether the run may have events of which this watcher wants to hear. */
+function concerns(run: Run, { bounds, wants }: Watcher): boolean {
+  return wants({ version: run.isDeletion ? 0 : 1 }) && overlap(run, bounds);
 }
 
-function sizeOf({ key, value, before }: Event, { readsPrevious }: Watcher, rows: ReadableRows): number {
-  const previous = readsPrevious === true ? (eventAt(rows, before)?.size ?? 0) : 0;
-  return EVENT_BYTES + key.length + value.length + previous;
+function sizeOf({ key, size, before }: Event, { readsPrevious }: Watcher, { live }: StoreState): number {
+  const previous = readsPrevious === true ? (live.events.find(before)?.size ?? 0) : 0;
+  return EVENT_BYTES + key.length + size + previous;
 }
 
-/** Each call of the result reads the next part, in a view of its own. */
-function partsOf(items: readonly (Event | Mark)[], watcher: Watcher): Large['nextPart'] {
-  let current: ReadableRows;
-  const all = eventsOf(
-    { get: (key) => current.get(key), range: (from, below) => current.range(from, below) },
-    items,
-    watcher.bounds,
-  );
-  return (rows) => {
-    current = rows;
+/** Each call of the result reads the next part. A copy may replace the store between two parts. */
+function partsOf(items: readonly (Event | Run)[], watcher: Watcher): Large['nextPart'] {
+  let current: Events;
+  const all = eventsOf(() => current, items, watcher.bounds);
+  return (state) => {
+    current = state.live.events;
     const events: Event[] = [];
     let step = all.next();
-    for (let bytes = 0; step.value !== undefined; step = all.next()) {
+    for (let bytes = 0; step.done !== true; step = all.next()) {
       events.push(step.value);
-      if ((bytes += sizeOf(step.value, watcher, rows)) >= TAKEN_BYTES_MAX / 4) break;
+      if ((bytes += sizeOf(step.value, watcher, state)) >= TAKEN_BYTES_MAX / 4) break;
     }
     return { events, isLast: step.done === true };
   };
 }
 
-/** Yields undefined where it is time for a pause. */
-function* eventsOf(
-  rows: ReadableRows,
-  items: readonly (Event | Mark)[],
-  bounds: Bounds,
-): Generator<Event | undefined, undefined> {
+function* eventsOf(events: () => Events, items: readonly (Event | Run)[], bounds: Bounds): Generator<Event, undefined> {
   for (const item of items)
     if ('key' in item) yield item;
-    else yield* eventsOfMark(rows, item, bounds);
+    else
+      for (let sub = events().firstFrom(item, bounds.from); sub < item.sub + item.count; sub++) {
+        const event = events().require({ revision: item.revision, sub });
+        if (!isWithin(bounds, event.key)) break;
+        yield event;
+      }
 }

@@ -1,7 +1,7 @@
 /** Copies of logs between learners, as gRPC streams. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Copy, CopyPart, CopyQuestion } from '../../../shared/replica/parts.ts';
-import { STALL_MS } from '../copy/copying.ts';
+import { STALL_MS } from '../copy/taking.ts';
 import type { LearnerNode } from '../node.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';
@@ -14,7 +14,7 @@ import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/s
 import { drained } from '../serve/calls.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
 
-/** The giver may wait `STALL_MS` for the end of a command before its first part. Milliseconds. */
+/** The giver may have to load a large session table before its first part. Milliseconds. */
 const PATIENCE_MS = STALL_MS + 10_000;
 
 /** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still. */
@@ -58,19 +58,20 @@ const LOOK_MS = 1_000;
 
 /** Answers another learner, as fast as it reads. */
 export async function serveCopy(
-  { copies, applier }: Pick<LearnerNode, 'copies' | 'applier'>,
+  { copies }: Pick<LearnerNode, 'copies'>,
   request: CatchUpRequest,
   stream: Stream<CatchUpResponse>,
   clock: Clock = realClock,
 ): Promise<void> {
-  for await (const part of copies.partsBetweenCommands(request, applier)) {
+  await copies.prepare(request);
+  for (const part of copies.parts(request)) {
     if (stream.send({ part })) continue;
     const written = drained(stream);
     const until = clock.now() + UNREAD_MS;
     while (!(await within(clock, LOOK_MS, written))) {
       if (clock.now() >= until)
         throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${UNREAD_MS / 1_000} s`);
-      copies.requirePace(request);
+      copies.requireSpace(request);
     }
     if (stream.isCancelled) return;
   }

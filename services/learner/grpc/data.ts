@@ -1,4 +1,4 @@
-/** The data folder of a learner, locked by this process, with the store in it. While its disk is full, nothing is saved. */
+/** The data folder of a learner, locked by this process, with the replica in it. While its disk is full, nothing is saved. */
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,16 +17,16 @@ import { watchFile } from '../../../shared/process/watched.ts';
 import type { FolderLock } from '../../../shared/process/folder-lock.ts';
 import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import type { MachineOf } from '../../../shared/machine/state-machine.ts';
-import type { Rows } from '../../../shared/replica/rows.ts';
+import type { RowDisk } from '../../../shared/replica/disk.ts';
 import { Replica } from '../../../shared/replica/replica.ts';
 import type { LearnerConfig } from '../config.ts';
 import { KeptVersions } from './versions.ts';
 
 export interface DataPorts extends Pick<RolePorts, 'log' | 'onFatal'> {
-  /** Used instead of the store in the folder. For tests. */
-  readonly store?: Replica;
-  /** Rows in memory, for the store. With them, no folder is used at all. */
-  readonly rows?: Rows;
+  /** Used instead of the replica in the folder. For tests. */
+  readonly replica?: Replica;
+  /** Rows in memory, for the replica. With them, no folder is used at all. */
+  readonly rows?: RowDisk;
 }
 
 /** Why nothing is saved; undefined while the disk has space. */
@@ -35,7 +35,7 @@ interface Full {
 }
 
 export class Data {
-  readonly store: Replica;
+  readonly replica: Replica;
   readonly versions: KeptVersions;
   readonly disputed: KeptList<Disputed>;
   readonly #lock: FolderLock;
@@ -44,13 +44,13 @@ export class Data {
   readonly #shortage: Shortage;
 
   private constructor(
-    store: Replica,
+    replica: Replica,
     lock: FolderLock,
     file: string | undefined,
     full: Full,
     { folder, log }: { readonly folder?: string; readonly log: DataPorts['log'] },
   ) {
-    this.store = store;
+    this.replica = replica;
     this.versions = new KeptVersions(folder, log);
     this.disputed = new KeptList(folder, DISPUTED, log);
     this.#lock = lock;
@@ -60,16 +60,16 @@ export class Data {
   }
 
   /**
-   * Opens the folder. If a store is given, it is used instead of that in the folder. Rejects with the errors of the folder, its lock and its
-   * store.
+   * Opens the folder. If a replica is given, it is used instead of that in the folder. Rejects with the errors of the folder, its lock and its
+   * replica.
    */
   static async open({ cluster, id, data }: LearnerConfig, machineOf: MachineOf, ports: DataPorts): Promise<Data> {
-    const { log, onFatal, store: given, rows } = ports;
+    const { log, onFatal, replica: given, rows } = ports;
     const identity = { cluster, learner: String(id), disk: newId() };
     if (rows !== undefined) {
-      const store = await Replica.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
+      const replica = await Replica.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
       const noLock = { release: () => Promise.resolve() };
-      return new Data(store, noLock, undefined, { why: undefined }, { log });
+      return new Data(replica, noLock, undefined, { why: undefined }, { log });
     }
     requireComplete(data);
     await openFolder(data);
@@ -91,10 +91,10 @@ export class Data {
     };
     try {
       const onUnnamed = (number: number): void => {
-        const what = `log number ${number} of the learner's store is damaged, and even its name cannot be read`;
+        const what = `log number ${number} of the learner's replica is damaged, and even its name cannot be read`;
         log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
       };
-      const store =
+      const replica =
         given ??
         (await openReplica({
           folder: data,
@@ -106,7 +106,7 @@ export class Data {
           commandBytesMax: Math.max(heapLimit(), COMMAND_BYTES_MIN),
         }));
       watch();
-      return new Data(store, { release: () => lock.release().finally(() => unwatch()) }, file, full, {
+      return new Data(replica, { release: () => lock.release().finally(() => unwatch()) }, file, full, {
         folder: data,
         log,
       });
@@ -118,11 +118,10 @@ export class Data {
 
   /** Call it now and then. It warns when the disk has become nearly full: large logs wait from then on, so it may never be full. */
   lookAtSpace(): void {
-    if (!this.store.isNearlyFull || this.#file === undefined) return this.#shortage.end();
-    const { margin, forDeletion } = this.store.space;
+    if (!this.replica.isNearlyFull || this.#file === undefined) return this.#shortage.end();
     this.#shortage.begin({
       cause: `the disk is nearly full: ${spaceText(dirname(this.#file))}`,
-      neededBytes: margin + forDeletion,
+      neededBytes: this.replica.space.reserve,
       advice: 'give it more space, or drop values (synodctl log trim, keep or end)',
     });
   }
@@ -137,7 +136,7 @@ export class Data {
     return this.full ?? 'they are being applied';
   }
 
-  /** Bytes of the store's file; 0 if the system cannot tell, so that the rest of a status still comes. */
+  /** Bytes of the replica's file; 0 if the system cannot tell, so that the rest of a status still comes. */
   get bytes(): number {
     try {
       return this.#file === undefined ? 0 : statSync(this.#file).size;
@@ -148,12 +147,12 @@ export class Data {
 
   async close(): Promise<void> {
     // Values that wait for space are learned again by the next start.
-    if (this.full === undefined) await this.store.close();
+    if (this.full === undefined) await this.replica.close();
     await this.versions.close();
     await this.disputed.close();
     await this.#lock.release();
   }
 }
 
-/** The heap of the smallest deployment. A store's commands should not be stopped below it. */
+/** The heap of the smallest deployment. A replica's commands should not be stopped below it. */
 const COMMAND_BYTES_MIN = 320 * 1024 * 1024;

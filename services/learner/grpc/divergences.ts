@@ -10,14 +10,14 @@ import type { KeptList } from '../../../shared/process/kept-list.ts';
 
 /** Call it before the learner serves anybody. Whoever is not on a fixed list of `learners` was taken out on purpose. */
 export function restoreDivergences(
-  { comparison, store }: LearnerNode,
+  { comparison, replica }: LearnerNode,
   kept: KeptList<Disputed>,
   learners: MemberList,
 ): void {
   const divergences = new Map<string, Divergence>();
   for (const [log, slot, digests] of kept.rows) {
     // A log that is no longer here has no state that could differ.
-    if (digests === undefined || store.progress(log) === undefined) continue;
+    if (digests === undefined || replica.progress(log) === undefined) continue;
     const said = digests.theirs.filter(([learner]) => !isFixed(learners) || learners.has(learner));
     if (said.every(([, digest]) => digest === digests.mine)) continue;
     const theirs = new Map(said.map(([learner, digest]) => [learner, Buffer.from(digest, 'hex')]));
@@ -28,14 +28,17 @@ export function restoreDivergences(
 }
 
 /** A log stays on the list until it is agreed up to the slot at which it diverged, or ended. It has digests while it is stopped. */
-export function keepDivergences({ agreement, stopped, ended }: LearnerNode, kept: KeptList<Disputed>): void {
+export function keepDivergences({ agreement, followed, ended }: LearnerNode, kept: KeptList<Disputed>): void {
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)
     if (agreement.agreed(log, slot) < slot && !ended.has(log)) open.set(log, [log, slot]);
   for (const { log, slot, mine, theirs, learners } of agreement.divergences()) {
-    const said = [...theirs].map(([id, digest]) => [id, toHex(digest)] as const);
+    // A start would not know that a copy only repeats its source, so that digest is asked for again.
+    const said = [...theirs]
+      .filter(([id, digest]) => !agreement.isCopy(id, log) || isDeepStrictEqual(digest, mine))
+      .map(([id, digest]) => [id, toHex(digest)] as const);
     const digests = { mine: toHex(mine), theirs: said, learners };
-    if (stopped.hasDiverged(log)) open.set(log, [log, slot, digests]);
+    if (followed.find(log)?.differing !== undefined) open.set(log, [log, slot, digests]);
   }
   const rows = [...open.values()];
   if (kept.hasFailed || !isDeepStrictEqual(rows, kept.rows)) kept.set(rows);

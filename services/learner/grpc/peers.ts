@@ -43,7 +43,7 @@ export class Peers {
   readonly #directory: Directory;
   readonly #host: MemberPorts;
   readonly #node: LearnerNode;
-  readonly #machines: ReadonlyMap<string, StateMachine>;
+  readonly #machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
   #isClosed = false;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
@@ -51,7 +51,7 @@ export class Peers {
     directory: Directory,
     host: MemberPorts,
     node: LearnerNode,
-    machines: ReadonlyMap<string, StateMachine>,
+    machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>,
     kept: KeptVersions,
   ) {
     this.#directory = directory;
@@ -204,7 +204,7 @@ export class Peers {
 
   #introduction(): Pick<CompareRequest, 'disk' | 'machines'> {
     return {
-      disk: bytesOf(this.#node.store.identity.disk, ID_BYTES, 'disk'),
+      disk: bytesOf(this.#node.replica.identity.disk, ID_BYTES, 'disk'),
       machines: [...this.#machines].map(([name, { version = 1 }]) => ({ name, version })),
     };
   }

@@ -1,4 +1,5 @@
 /** A learner as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
+import { STORE_MACHINE, STORE_VERSION } from '../../../shared/kv/command.ts';
 import { createHash, randomBytes } from 'node:crypto';
 import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
@@ -6,8 +7,6 @@ import { isProbeLog } from '../../../shared/base/limits.ts';
 import { CLIENT_KEY_BYTES } from '../../../shared/machine/client-id.ts';
 import { readFacts } from '../../../shared/machine/cluster-facts.ts';
 import { machinesByLog, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { withStores } from '../../../shared/kv/log.ts';
-import { store as storeMachine, STORE_MACHINE } from '../../../shared/kv/machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { LearnerNode } from '../node.ts';
 import { LearnerTrace } from '../trace.ts';
@@ -21,11 +20,10 @@ import { isFixed } from '../../../shared/process/config/values.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
 import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
-import { heapGuard } from '../../../shared/process/heap.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import type { Member } from '../../../shared/host/member.ts';
-import { StoreDamage } from '../../../shared/replica/damage.ts';
+import { ReplicaDamage } from '../../../shared/replica/damage.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
@@ -54,7 +52,7 @@ import { Subscriptions } from '../serve/subscriptions.ts';
 
 /** A save of more would hold up the process for long, however much memory there is. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
-/** Part of the time to stop that is reserved for the store. Milliseconds. */
+/** Part of the time to stop that is reserved for saving the replica. Milliseconds. */
 const STORE_MS = 500;
 
 const newHash = (): Hash => createHash('sha256');
@@ -67,7 +65,7 @@ export interface LearnerPorts extends RolePorts, DataPorts {
 export interface RunningLearner extends RunningRole {
   readonly host: Host;
   readonly stores: Stores;
-  readonly store: Replica;
+  readonly replica: Replica;
   readonly node: LearnerNode;
   /** Logs that are damaged here or lack values that acceptors have dropped, and that no learner can give to this one. */
   readonly lost: () => string[];
@@ -85,7 +83,7 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
   // The module's own code runs now, and may wait for ever.
   if (config.machines !== undefined) ports.log.info({ module: config.machines }, 'loading state machines');
   const machines = await loadMachines(config.machines);
-  const data = await Data.open(config, withStores(machinesByLog(machines)), ports);
+  const data = await Data.open(config, machinesByLog(machines), ports);
   let learner: LearnerProcess | undefined;
   try {
     learner = new LearnerProcess(config, first, data, machines, ports);
@@ -98,7 +96,7 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
 }
 
 class LearnerProcess implements RunningLearner {
-  readonly store: Replica;
+  readonly replica: Replica;
   readonly #config: LearnerConfig;
   readonly #trace: LearnerTrace;
   readonly #data: Data;
@@ -124,14 +122,14 @@ class LearnerProcess implements RunningLearner {
     ports: LearnerPorts,
   ) {
     const { id, cluster, acceptors, proposers, learners } = config;
-    const { store } = data;
+    const { replica } = data;
     const configuration = configurationId(cluster, [...acceptors.keys()], first.setting);
     const header = { cluster, configuration, role: 'learner', id, incarnation: newIncarnation() } as const;
     const host = new Host({ header, quorum: first, config, ports });
     // R17: a disk that knows a later configuration does not ask what the settings say of the first.
-    const later = store.known.later();
+    const later = replica.known.later();
     if (later !== undefined) host.adopt(later);
-    this.store = store;
+    this.replica = replica;
     this.#config = config;
     this.#data = data;
     this.#ports = ports;
@@ -141,7 +139,9 @@ class LearnerProcess implements RunningLearner {
     const ids = this.#acceptors.links.map(({ member }) => member.id);
     this.#trace = new LearnerTrace(host.tracer, ids);
     this.#node = this.#makeNode(later === undefined ? first : quorumOf(later), ids);
-    const versioned = new Map(machines).set(STORE_MACHINE, storeMachine);
+    const versioned = new Map<string, Pick<StateMachine, 'version'>>(machines).set(STORE_MACHINE, {
+      version: STORE_VERSION,
+    });
     this.#peers = new Peers(
       directoryOf(learners, 'learner', config, host.log),
       host,
@@ -163,7 +163,7 @@ class LearnerProcess implements RunningLearner {
       this.#readiness.deafness(),
     );
     this.#subscriptions = new Subscriptions(this.#node, host);
-    this.#backup = new ReportedBackup(host.clock, () => store.view(STORES_LOG, readFacts));
+    this.#backup = new ReportedBackup(host.clock, () => replica.view(STORES_LOG, readFacts));
     this.#status = new StatusPages({
       host,
       node: this.#node,
@@ -238,9 +238,9 @@ class LearnerProcess implements RunningLearner {
         void hearsay.ask(this.#peers.others() ?? [], (told) => this.#isNewer(told));
     });
     host.checkOwnAddress('learner', () => this.#peers.ownAddress);
-    if (this.store.logCount > 0 && (host.later ?? this.store.known.roster()) === undefined)
+    if (this.replica.logCount > 0 && (host.later ?? this.replica.known.roster()) === undefined)
       host.log.warn({}, NO_ROSTER);
-    host.started({ disk: this.store.identity.disk });
+    host.started({ disk: this.replica.identity.disk });
   }
 
   async stop(graceMs: number): Promise<void> {
@@ -314,7 +314,7 @@ class LearnerProcess implements RunningLearner {
         },
         peers: this.#peers,
         header,
-        disk: this.store.identity.disk,
+        disk: this.replica.identity.disk,
         knowsAllLogs: () => this.#node.acceptors.knowsAllLogs(this.#node.quorum),
         lacking: () => this.#node.missing.all().filter((log) => !isProbeLog(log)),
         recorded: () => this.#node.acceptors.all.flatMap(({ learners }) => learners ?? []),
@@ -333,7 +333,7 @@ class LearnerProcess implements RunningLearner {
 
   #fatal(error: unknown): void {
     // Neither an error in the program nor damage to the store is repaired by another start.
-    if (error instanceof InvariantError || error instanceof StoreDamage) this.#ports.onRefused(error.message);
+    if (error instanceof InvariantError || error instanceof ReplicaDamage) this.#ports.onRefused(error.message);
     else this.#ports.onFatal(messageOf(error), error);
   }
 
@@ -362,7 +362,7 @@ class LearnerProcess implements RunningLearner {
       onConfiguration: (newest) => {
         this.#reconfigure(newest);
       },
-      learnerDisk: this.store.identity.disk,
+      learnerDisk: this.replica.identity.disk,
       acceptors: () => this.#node.acceptors,
       onVotes: (acceptor, slots) => {
         this.#counts.votes(acceptor, slots);
@@ -378,7 +378,9 @@ class LearnerProcess implements RunningLearner {
     const quarter = state.max / 4;
     const votes = state.share('votes', quarter);
     const backlog = state.share('backlog', Math.min(quarter, BACKLOG_BYTES_MAX));
-    this.store.limitSessionTables(state.share('sessions', quarter).max);
+    this.replica.limitSessionTables(state.share('sessions', quarter).max);
+    // The indexes of stores come on top of the budget, because nothing can wait for their memory.
+    this.replica.indexBytesMax = host.memory.all.max / 2;
     // With a module, an error that nobody catches does not end the process. One that leaves a step of the node half done must.
     const guarded = (callback: () => void) => (): void => {
       try {
@@ -392,7 +394,7 @@ class LearnerProcess implements RunningLearner {
         id: config.id,
         quorum,
         acceptors,
-        store: this.store,
+        replica: this.replica,
         newHash,
         queueBytesMax: backlog.max,
         machine: { heldBytes: votes.max / 2 },
@@ -440,8 +442,6 @@ class LearnerProcess implements RunningLearner {
         onCopied: (outcome) => {
           this.#counts.copied(outcome);
         },
-        // The heap of an embedded learner is the application's.
-        onPaused: this.#ports.isEmbedded === true ? undefined : this.#makeHeapCheck(),
         trace: this.#trace,
         onFatal: (error) => {
           this.#fatal(error);
@@ -450,26 +450,16 @@ class LearnerProcess implements RunningLearner {
     );
   }
 
-  #makeHeapCheck(): () => void {
-    const guard = heapGuard();
-    const putBack = (why: string): void => {
-      for (const command of this.#node.applier.putBack(why))
-        this.#host.log.warn({ ...command, why }, 'a long command is put back to free memory; it will be tried again');
-    };
-    return () => {
-      guard(putBack);
-    };
-  }
-
   #makeCounts(): LearnerMetrics {
-    const { store } = this;
-    const { machine, backlog, agreement, waiting, stopped, acceptors } = this.#node;
-    const sum = (of: 'next' | 'held'): number => [...store.logs()].reduce((total, progress) => total + progress[of], 0);
+    const { replica } = this;
+    const { machine, backlog, agreement, waiting, followed, acceptors } = this.#node;
+    const sum = (of: 'next' | 'held'): number =>
+      [...replica.logs()].reduce((total, progress) => total + progress[of], 0);
     return new LearnerMetrics(this.#host.metrics, this.#trace.acceptors, {
       lag_slots: () => this.#node.lag(),
       applied_slots: () => sum('next'),
       held_slots: () => sum('held'),
-      logs: () => store.logCount,
+      logs: () => replica.logCount,
       behind_logs: () => machine.behind,
       stuck_logs: () => this.#readiness.stuck,
       subscribers: () => this.#subscriptions.length,
@@ -477,9 +467,9 @@ class LearnerProcess implements RunningLearner {
       apply_queue_bytes: () => backlog.bytes,
       dropped_votes: () => backlog.dropped,
       digest_mismatches: () => agreement.mismatches,
-      stopped_logs: () => stopped.length,
+      stopped_logs: () => followed.stoppedCount,
       store_bytes: () => this.#data.bytes,
-      disk_nearly_full: () => Number(store.isNearlyFull),
+      disk_nearly_full: () => Number(replica.isNearlyFull),
       connected_acceptors: () => bitCount(acceptors.answering),
       ...this.#stores.gauges(),
       ...this.#backup.gauges(() => Date.now()),

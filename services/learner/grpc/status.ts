@@ -62,7 +62,7 @@ export class StatusPages {
     const findMissing = () => {
       const unappliedLogs = this.#neverApplied().length;
       return {
-        logs: node.store.logCount + unappliedLogs,
+        logs: node.replica.logCount + unappliedLogs,
         unappliedLogs,
         lost: namedInStatus(node.missing.lost()),
         lacking: namedInStatus(node.missing.all()),
@@ -71,7 +71,7 @@ export class StatusPages {
     // This pass goes through the stopped logs, too.
     const logs = {
       get behind() {
-        return node.machine.behind + node.stopped.length;
+        return node.machine.behind + node.followed.stoppedCount;
       },
     };
     this.#missing = reused(findMissing, logs, host.clock);
@@ -79,12 +79,12 @@ export class StatusPages {
 
   status(): Omit<LearnerServiceStatusResponse, 'backupExpected'> {
     const { host, node, proposers, subscriptions, storeBytes, stores } = this.#options;
-    const { store, stopped } = node;
+    const { replica, followed } = node;
     return {
       process: host.process(),
       header: writeHeader(host.header),
-      disk: bytesOf(store.identity.disk, ID_BYTES, 'disk'),
-      trusted: stopped.agrees,
+      disk: bytesOf(replica.identity.disk, ID_BYTES, 'disk'),
+      trusted: followed.differing.size === 0,
       ...this.#missing(),
       subscribers: subscriptions.length,
       storeBytes: storeBytes(),
@@ -92,11 +92,11 @@ export class StatusPages {
       links: this.#links(),
       acceptors: this.#remembered(),
       activity: undefined,
-      stopped: stopped.list(STOPPED_MAX),
-      stoppedLogs: stopped.length,
+      stopped: followed.stopped(STOPPED_MAX),
+      stoppedLogs: followed.stoppedCount,
       stalled: this.#options
         .stalled()
-        .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)
+        .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && followed.stopOf(log) === undefined)
         .sort()
         .slice(0, STOPPED_MAX),
       lacksProposer: proposers.isPartitioned,
@@ -122,17 +122,17 @@ export class StatusPages {
   json(): unknown {
     const { host, node, acceptors, peers } = this.#options;
     const { header } = host;
-    const { store, machine, stopped } = node;
+    const { replica, machine, followed } = node;
     const { process, logs, subscribers, storeBytes, queues, etcdUrl, lacksProposer } = this.status();
     return {
       role: 'learner',
       id: header.id,
       cluster: header.cluster,
       configuration: header.configuration,
-      disk: store.identity.disk,
+      disk: replica.identity.disk,
       process,
-      stopped: stopped.list(STOPPED_MAX),
-      stoppedLogs: stopped.length,
+      stopped: followed.stopped(STOPPED_MAX),
+      stoppedLogs: followed.stoppedCount,
       logs,
       behind: machine.behind,
       subscribers,
@@ -146,7 +146,7 @@ export class StatusPages {
         state,
         reason: acceptors.trouble(position) ?? reason,
         sendsValues: position === node.acceptors.source,
-        remembered: store.known.remembered(id),
+        remembered: replica.known.remembered(id),
       })),
       learners: peers.links.map(({ id, member, stream, disk }) => ({
         id,
@@ -158,8 +158,8 @@ export class StatusPages {
   }
 
   #log(log: string): LearnerLog {
-    const { store, machine, agreement, stopped } = this.#options.node;
-    const progress = store.progress(log);
+    const { replica, machine, agreement, followed } = this.#options.node;
+    const progress = replica.progress(log);
     const held = progress?.held ?? 0;
     const applied = progress?.next ?? 0;
     return {
@@ -169,27 +169,29 @@ export class StatusPages {
       agreed: agreement.agreed(log, held),
       first: progress?.first ?? 0,
       seen: Math.max(applied, machine.seen(log)),
-      sessions: store.sessionCount(log) ?? 0,
+      sessions: replica.loadedSessions(log)?.size ?? 0,
       waitsFor: this.#options.node.waitsFor(log),
-      stopped: stopped.of(log)?.reason ?? '',
+      stopped: followed.stopOf(log)?.reason ?? '',
     };
   }
 
   /** The names of all logs. */
   #logs(): string[] {
-    return [...this.#options.node.store.names(), ...this.#neverApplied()];
+    return [...this.#options.node.replica.names(), ...this.#neverApplied()];
   }
 
   /** A log may stop, or be lost, before anything of it is applied. */
   #neverApplied(): string[] {
     const { node } = this.#options;
-    const logs = new Set([...node.stopped.names(), ...node.missing.all()]);
-    return [...logs].filter((log) => node.store.progress(log) === undefined);
+    const logs = new Set([...node.followed.stoppedNames(), ...node.missing.all()]);
+    return [...logs].filter((log) => node.replica.progress(log) === undefined);
   }
 
   #has(log: string): boolean {
     const { node } = this.#options;
-    return node.store.progress(log) !== undefined || node.stopped.has(log) || node.missing.has(log);
+    return (
+      node.replica.progress(log) !== undefined || node.followed.find(log)?.stop !== undefined || node.missing.has(log)
+    );
   }
 
   #queues(): Queue[] {
@@ -209,9 +211,9 @@ export class StatusPages {
   }
 
   #remembered(): RememberedAcceptor[] {
-    const { acceptors, store } = this.#options.node;
+    const { acceptors, replica } = this.#options.node;
     return acceptors.all.flatMap(({ id, position }) => {
-      const remembered = store.known.remembered(id);
+      const remembered = replica.known.remembered(id);
       if (remembered === undefined) return [];
       return [{ acceptor: id, remembered: writeRemembered(remembered), sendsValues: position === acceptors.source }];
     });

@@ -7,8 +7,8 @@ import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts'
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 
 /** Where to begin. A reader that asks for slot 0 wants the log from its beginning, wherever that is by now. */
-export function firstSlot(store: Replica, log: string, from: number): number {
-  return from === 0 ? (store.progress(log)?.first ?? 0) : from;
+export function firstSlot(replica: Replica, log: string, from: number): number {
+  return from === 0 ? (replica.progress(log)?.first ?? 0) : from;
 }
 
 /** True for entries that subscribers see: each proposal once, where it took effect, and no internal entries (R12). */

@@ -13,7 +13,6 @@ import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { isStoreLog, stores } from '../../../shared/machine/stores.ts';
 import type { StoresCommand, StoresList } from '../../../shared/machine/stores.ts';
 import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
-import { readHead } from '../../../shared/kv/head.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../apply/applier.ts';
@@ -74,12 +73,12 @@ export class Machines {
 
   /** Proposes a command, and answers when it is applied here. */
   async execute(request: ExecuteRequest, call: Call): Promise<ExecuteResponse> {
-    const { logs, stopped } = this.#node;
+    const { logs, followed } = this.#node;
     const machine = this.#machine(request.machine);
     if (machine === retention) requireOperator(call, 'commands that trim and end logs');
     if (machine === stores) requireOperator(call, 'commands that create, change and delete stores');
     const log = machineLog(request.machine);
-    const halted = stopped.of(log);
+    const halted = followed.stopOf(log);
     if (halted?.isEnded === true) throw stoppedError(halted);
     // The command would take effect, and this learner could not say how. Another one may.
     if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message).because('log-stopped');
@@ -100,7 +99,7 @@ export class Machines {
     if (!isOfOperators) requireSpace(this.#node, request.machine, checked);
     const checkMs = waitMsOf(call, this.#resources);
     const listOf: ListOf = (name) =>
-      scheduled(this.#resources, call, () => decodeJson(this.#node.store.ask(name, encodeJson({}))));
+      scheduled(this.#resources, call, () => decodeJson(this.#node.replica.ask(name, encodeJson({}))));
     const command =
       machine === stores ? await settle(this.#node, listOf, checked, checkMs, this.#resources.wallMs) : checked;
     const ended =
@@ -114,12 +113,13 @@ export class Machines {
         machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
       );
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
-    const { slot, result } = await logs.of(log).execute(command, {
+    const { slot, result: applied } = await logs.of(log).execute(command, {
       timeoutMs: beforeDeadline(call.timeoutMs),
       get isCancelled() {
         return call.isCancelled;
       },
     });
+    const result = applied as Uint8Array;
     // A command that came too late has ended nothing.
     if (ended !== undefined && this.#node.ended.has(ended))
       await this.#node.ended.over(ended, beforeDeadline(waitMsOf(call, this.#resources)));
@@ -133,21 +133,21 @@ export class Machines {
   }
 
   async ask(request: AskRequest, call: Call): Promise<AskResponse> {
-    const { store, barrier, stopped } = this.#node;
+    const { replica, barrier, followed } = this.#node;
     this.#machine(request.machine);
     const log = machineLog(request.machine);
     if (request.linearizable || !this.#current.has(log))
       await barrier.linearizable(log, Infinity, waitMsOf(call, this.#resources));
     this.#current.add(log);
     return scheduled(this.#resources, call, () => {
-      stopped.require(log);
-      const answer = ofMachine(request.machine, () => store.ask(log, request.question));
+      followed.requireUnstopped(log);
+      const answer = ofMachine(request.machine, () => replica.ask(log, request.question));
       if (answer.length > RESULT_BYTES_MAX)
         throw new SynodError(
           'FAILED_PRECONDITION',
           `the answer of the state machine "${request.machine}" has ${answer.length} bytes; the limit is ${RESULT_BYTES_MAX}. Ask for less, or let it answer in pages`,
         );
-      return { answer, applied: store.progress(log)?.next ?? 0 };
+      return { answer, applied: replica.progress(log)?.next ?? 0 };
     });
   }
 
@@ -203,13 +203,13 @@ export async function settle(
   const log = storeLog(store.number);
   if (!(await canRead(node, log, timeoutMs / 4)))
     return encodeJson({ ...wanted, revision: revisionBeyond(store.from, wallMs()) });
-  const { revision } = node.store.view(log, readHead);
+  const revision = node.replica.storeRevision(log);
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
 }
 
 /** False if the log is stopped here, or not applied to its end in time. Deleting such a store may be the only way out. */
 async function canRead(node: LearnerNode, log: string, timeoutMs: number): Promise<boolean> {
-  if (node.stopped.of(log) !== undefined) return false;
+  if (node.followed.stopOf(log) !== undefined) return false;
   try {
     await node.barrier.linearizable(log, Infinity, timeoutMs);
     return true;
@@ -245,11 +245,11 @@ async function checkRetention(
   mayBeEmpty: boolean,
   timeoutMs: number,
 ): Promise<string | undefined> {
-  const { store, ended, barrier } = node;
+  const { replica, ended, barrier } = node;
   const wanted = decodeJson(command) as RetentionCommand;
   if ('keep' in wanted) {
     // Limits may come before the first value. Those of logs that never come would stay for ever.
-    if (node.retention.size < LIMITS.logsMax || store.progress(wanted.keep) !== undefined) return undefined;
+    if (node.retention.size < LIMITS.logsMax || replica.progress(wanted.keep) !== undefined) return undefined;
     const message = `there is no log "${wanted.keep}" here, and limits are set for ${node.retention.size} logs (the limit): set them once it has values`;
     throw new SynodError('RESOURCE_EXHAUSTED', message);
   }

@@ -56,17 +56,17 @@ export class Reads {
     to: number | undefined,
     end: number | undefined,
   ): ReadResponse {
-    const { store, stopped } = this.#node;
-    if (store.progress(log) === undefined) {
-      stopped.require(log);
+    const { replica, followed } = this.#node;
+    if (replica.progress(log) === undefined) {
+      followed.requireUnstopped(log);
       this.#requireNoGap(log);
       throw notFound(log, end === 0);
     }
     const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX);
-    const page = this.#page(log, firstSlot(store, log, from), to, limit, request.all);
+    const page = this.#page(log, firstSlot(replica, log, from), to, limit, request.all);
     // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
     if (page.entries.length > 0 || page.next < page.applied) return page;
-    stopped.require(log, to);
+    followed.requireUnstopped(log, to);
     if ((to ?? Infinity) > page.applied) this.#requireNoGap(log);
     return page;
   }
@@ -79,21 +79,21 @@ export class Reads {
   /** Does not wait until the slots are applied. */
   async end(request: EndRequest, call: Call): Promise<EndResponse> {
     const log = logName(request.log);
-    const { store, barrier } = this.#node;
+    const { replica, barrier } = this.#node;
     const end = await barrier.end(log, waitMsOf(call, this.#resources));
-    return { end, applied: store.progress(log)?.next ?? 0 };
+    return { end, applied: replica.progress(log)?.next ?? 0 };
   }
 
   #page(log: string, from: number, to: number | undefined, limit: number, all: boolean): ReadResponse {
-    const { store } = this.#node;
-    const applied = store.progress(log)?.next ?? 0;
+    const { replica } = this.#node;
+    const applied = replica.progress(log)?.next ?? 0;
     const end = Math.min(applied, to ?? applied);
     const entries: LearnedEntry[] = [];
     let next = from;
     let bytes = 0;
     while (next < end && next - from < SCAN_SLOTS && entries.length < limit && bytes < BYTES_MAX) {
       const slots = Math.min(end - next, all ? limit - entries.length : ENTRIES_MAX);
-      const page = store.read(log, next, { slots, bytes: BYTES_MAX - bytes });
+      const page = replica.read(log, next, { slots, bytes: BYTES_MAX - bytes });
       if (page.length === 0) break;
       for (const stored of page) {
         if (entries.length >= limit) break;
@@ -102,7 +102,7 @@ export class Reads {
         if (all || isShown(stored)) entries.push(toLearnedEntry(stored));
       }
     }
-    return { entries, next, applied, first: store.progress(log)?.first ?? 0 };
+    return { entries, next, applied, first: replica.progress(log)?.first ?? 0 };
   }
 }
 

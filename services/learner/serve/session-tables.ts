@@ -10,6 +10,8 @@ import { drained } from './calls.ts';
 import type { Resources } from './calls.ts';
 
 const CHUNK_BYTES = 256 * 1024;
+/** A table of up to this much memory does not wait behind large ones. */
+const SMALL_BYTES = 1024 * 1024;
 /** The parts of the share that a table counts for. Its size is known only once it is exported, and one near the limits has some 80 MB. */
 const PART = { small: 1 / 32, large: 3 / 4 };
 
@@ -32,20 +34,21 @@ export class SessionTables {
   async send(request: SessionsRequest, stream: Stream<SessionsResponse>): Promise<void> {
     const log = logName(request.log);
     const atLeast = whole(request.atLeast, 'at_least');
-    const { applier, barrier, stopped, store } = this.#node;
+    const { applier, barrier, followed, replica } = this.#node;
     const { scheduler, clock, timing } = this.#resources;
-    stopped.require(log);
+    followed.requireUnstopped(log);
     // A proposer loads only some tables at a time, and the logs that free the disk may need one, too.
     applier.requireSpace(log, atLeast);
     await barrier.applied(log, atLeast, Math.min(stream.timeoutMs, timing.callMs));
-    const size = store.hasSmallSessions(log) ? 'small' : 'large';
+    await scheduler.run('member', log, replica.load(log));
+    const size = (replica.loadedSessions(log)?.bytes ?? 0) <= SMALL_BYTES ? 'small' : 'large';
     const permit = await new Promise<Permit>((grant) => this.#budget.take(size, this.#budget.max * PART[size], grant));
     let cancel = (): void => undefined;
     try {
       if (stream.isCancelled) return;
-      stopped.require(log);
-      const table = await scheduler.run('member', log, store.sessionsAtLeast(log, atLeast));
-      stopped.require(log);
+      followed.requireUnstopped(log);
+      const table = await scheduler.run('member', log, replica.sessionsAtLeast(log, atLeast));
+      followed.requireUnstopped(log);
       if (table === undefined)
         throw new SynodError('INTERNAL', `the sessions of log "${log}" are not at slot ${atLeast}`);
       cancel = clock.after(timing.stallMs, () => {

@@ -137,18 +137,18 @@ export class Subscriptions {
 
   /** False if the subscriber has to wait now. */
   #sendPage(subscriber: Subscriber): boolean {
-    const { store, stopped } = this.#node;
+    const { replica, followed } = this.#node;
     const { log, stream, all } = subscriber;
     // A log may arrive here as a copy that lacks its first entries while the subscriber waits.
-    if (subscriber.next === 0) subscriber.next = firstSlot(store, log, subscriber.from);
+    if (subscriber.next === 0) subscriber.next = firstSlot(replica, log, subscriber.from);
     const { next } = subscriber;
-    const end = Math.min(store.progress(log)?.next ?? 0, stopped.of(log)?.slot ?? Infinity);
+    const end = Math.min(replica.progress(log)?.next ?? 0, followed.stopOf(log)?.slot ?? Infinity);
     if (end <= next) {
-      stopped.require(log, next + 1);
+      followed.requireUnstopped(log, next + 1);
       subscriber.state = 'entries';
       return false;
     }
-    const page = store.read(log, next, { ...PAGE, slots: Math.min(PAGE.slots, end - next) });
+    const page = replica.read(log, next, { ...PAGE, slots: Math.min(PAGE.slots, end - next) });
     const last = page.at(-1)?.slot;
     if (last === undefined) throw new SynodError('INTERNAL', `slot ${next} of log "${log}" cannot be read here`);
     subscriber.next = last + 1;

@@ -5,18 +5,16 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
+import type { Learner } from '../../../shared/paxos/learner.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 
-export interface EndedLogsPorts {
-  readonly store: Replica;
+interface Node {
+  readonly replica: Replica;
   readonly quorum: QuorumSystem;
   readonly acceptors: Acceptors;
-  readonly clock: Clock;
-  /** The logs that acceptors or learners spoke of. Some may not be in the store. */
-  readonly heard: () => Iterable<string>;
-  /** A log is no longer in the store. */
-  readonly onEnded: (log: string) => void;
+  readonly machine: Learner;
+  onEnded(log: string): void;
 }
 
 /** Logs that the acceptors are told of in one tick. */
@@ -25,39 +23,40 @@ const TOLD_AT_ONCE = 1_000;
 const ALL = -1;
 
 export class EndedLogs {
-  #ports: EndedLogsPorts;
+  readonly #node: Node;
+  readonly #clock: Clock;
   /** The acceptors that have dropped a log, as far as is known, by log, until all that are heard have. */
   readonly #open = new Map<string, number>();
   readonly #waiting = new Set<() => void>();
 
-  constructor(ports: EndedLogsPorts) {
-    this.#ports = ports;
+  constructor(node: Node, clock: Clock) {
+    this.#node = node;
+    this.#clock = clock;
   }
 
   /** Whether a log was ended, as far as this learner knows. */
   has(log: string): boolean {
-    return this.#ports.store.isGone(log);
+    return this.#node.replica.isGone(log);
   }
 
   /** Drops all logs that were ended. Call it at the start, and after what ended them came as a copy. */
   dropAll(): void {
-    const { store, heard } = this.#ports;
-    for (const log of new Set([...heard(), ...store.names()])) this.drop(log);
+    const { replica, machine } = this.#node;
+    for (const log of new Set([...machine.names(), ...replica.names()])) this.drop(log);
   }
 
   /** Drops the log if it was ended. */
   drop(log: string): void {
-    const { store, onEnded } = this.#ports;
-    if (!store.isEnded(log)) return;
-    store.end(log);
-    onEnded(log);
+    const { replica } = this.#node;
+    if (!replica.isEnded(log)) return;
+    replica.end(log);
+    this.#node.onEnded(log);
     this.#open.set(log, 0);
     this.#tell(log, 0);
   }
 
   /** R17: the acceptors are others from now on. Each says for itself that it has dropped a log. */
-  reconfigure(quorum: QuorumSystem): void {
-    this.#ports = { ...this.#ports, quorum };
+  reconfigure(): void {
     for (const log of this.#open.keys()) this.#open.set(log, 0);
   }
 
@@ -106,7 +105,7 @@ export class EndedLogs {
         resolve();
       };
       this.#waiting.add(look);
-      const cancel = this.#ports.clock.after(timeoutMs, () => {
+      const cancel = this.#clock.after(timeoutMs, () => {
         this.#waiting.delete(look);
         reject(
           new SynodError(
@@ -120,22 +119,22 @@ export class EndedLogs {
   }
 
   #tell(log: string, by: number): void {
-    for (const { position } of this.#ports.acceptors.all) if ((by & (1 << position)) === 0) this.#send(position, log);
+    for (const { position } of this.#node.acceptors.all) if ((by & (1 << position)) === 0) this.#send(position, log);
   }
 
   #send(acceptor: number, log: string): void {
-    this.#ports.acceptors.send(acceptor, { kind: 'ended', log });
+    this.#node.acceptors.send(acceptor, { kind: 'ended', log });
   }
 
   /** Acceptors that are not heard are told when they report the log. */
   #settle(log: string): void {
     const by = this.#open.get(log) ?? 0;
-    if (this.#isOver(by) && (this.#ports.acceptors.connected & ~by) === 0) this.#open.delete(log);
+    if (this.#isOver(by) && (this.#node.acceptors.connected & ~by) === 0) this.#open.delete(log);
   }
 
   /** Whether every quorum has an acceptor that dropped the log. */
   #isOver(by: number): boolean {
-    const { quorum } = this.#ports;
+    const { quorum } = this.#node;
     const rest = ((1 << quorum.size) - 1) & ~by;
     return !quorum.isPhase1(rest) && !quorum.isPhase2(rest) && !quorum.isFast(rest);
   }

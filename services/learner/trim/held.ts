@@ -5,27 +5,26 @@
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Agreement } from '../compare/agreement.ts';
-import type { StoppedLogs } from '../stopped.ts';
+import type { FollowedLogs } from '../followed-logs.ts';
 
 /** Reports to an acceptor that has connected, at once and with each tick. Those of 100,000 logs would hold up both processes. */
 const TOLD_AT_ONCE = 2_000;
 
-export class HeldReports {
-  readonly #store: Replica;
-  readonly #agreement: Agreement;
-  readonly #acceptors: Acceptors;
-  readonly #stopped: StoppedLogs;
-  readonly #changed = new Set<string>();
-  /** What each acceptor is still to hear since it connected, by position. */
-  readonly #untold = new Map<number, Iterator<readonly [log: string, held: number], void>>();
-  /** The logs that reports call stopped. */
-  readonly #irreparable = new Set<string>();
+interface Node {
+  readonly replica: Replica;
+  readonly agreement: Agreement;
+  readonly acceptors: Acceptors;
+  readonly followed: FollowedLogs;
+}
 
-  constructor(store: Replica, agreement: Agreement, acceptors: Acceptors, stopped: StoppedLogs) {
-    this.#store = store;
-    this.#agreement = agreement;
-    this.#acceptors = acceptors;
-    this.#stopped = stopped;
+export class HeldReports {
+  readonly #node: Node;
+  readonly #changed = new Set<string>();
+  /** The reports that each acceptor has still to get since it connected, by its position. */
+  readonly #untold = new Map<number, Iterator<readonly [log: string, held: number], void>>();
+
+  constructor(node: Node) {
+    this.#node = node;
   }
 
   /** The report for this log is out of date. */
@@ -41,8 +40,9 @@ export class HeldReports {
 
   /** Each is read when its turn comes, so it is never older than a report that `tick` has sent. */
   *#all(): Iterator<readonly [string, number], void> {
-    for (const log of this.#stopped.names()) if ((this.#store.progress(log)?.held ?? 0) === 0) yield [log, 0];
-    for (const { log, held } of this.#store.logs()) if (held > 0) yield [log, held];
+    for (const log of this.#node.followed.stoppedNames())
+      if ((this.#node.replica.progress(log)?.held ?? 0) === 0) yield [log, 0];
+    for (const { log, held } of this.#node.replica.logs()) if (held > 0) yield [log, held];
   }
 
   #tellMore(acceptor: number): void {
@@ -56,14 +56,9 @@ export class HeldReports {
 
   /** Call a few times a second after a change, and while it returns true. */
   tick(): boolean {
-    for (const log of this.#stopped.takeChanged()) {
-      if (this.#stopped.isIrreparable(log) === this.#irreparable.has(log)) continue;
-      if (!this.#irreparable.delete(log)) this.#irreparable.add(log);
-      this.#changed.add(log);
-    }
     for (const log of this.#changed) {
-      const held = this.#store.progress(log)?.held ?? 0;
-      for (const { position } of this.#acceptors.all) this.#tell(position, log, held);
+      const held = this.#node.replica.progress(log)?.held ?? 0;
+      for (const { position } of this.#node.acceptors.all) this.#tell(position, log, held);
     }
     this.#changed.clear();
     for (const acceptor of this.#untold.keys()) this.#tellMore(acceptor);
@@ -71,7 +66,10 @@ export class HeldReports {
   }
 
   #tell(acceptor: number, log: string, held: number): void {
-    const report = { kind: 'held', log, held, agreed: this.#agreement.agreed(log, held) } as const;
-    this.#acceptors.send(acceptor, this.#irreparable.has(log) ? { ...report, isStopped: true } : report);
+    const report = { kind: 'held', log, held, agreed: this.#node.agreement.agreed(log, held) } as const;
+    this.#node.acceptors.send(
+      acceptor,
+      this.#node.followed.find(log)?.isIrreparable === true ? { ...report, isStopped: true } : report,
+    );
   }
 }

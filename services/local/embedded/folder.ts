@@ -110,7 +110,7 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
   );
 }
 
-/** The small files beside a learner's store hold no values. */
+/** The small files beside a learner's replica hold no values. */
 function hasStore(folder: string): boolean {
   return (statSync(join(folder, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
 }

@@ -21,7 +21,7 @@ import type { Member as Place } from '../layout.ts';
 import { standbyOf } from '../ready.ts';
 import type { Launched, Standby } from '../ready.ts';
 import { MemoryDisk } from './memory-disk.ts';
-import { MemoryDisk as MemoryRows } from './memory-learner-store.ts';
+import { MemoryDisk as MemoryRows } from './memory-replica.ts';
 import { RunClock } from './run-clock.ts';
 
 export interface MemberOptions {

@@ -2,7 +2,7 @@
 import { open } from 'lmdb';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { briefPart } from '../../base/bytes.ts';
-import type { Change } from '../rows.ts';
+import type { Change, FileUse } from '../disk.ts';
 
 /**
  * By default, lmdb-js keeps its list of free pages between transactions and writes only the parts that changed. It can miss a part, and
@@ -12,6 +12,10 @@ export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
 
 /** What lmdb-js makes of its options `keyEncoder` and `encoder`. */
 const LENDING = { readKey: briefPart, decoder: { decode: (bytes: Uint8Array) => bytes }, decoderCopies: true };
+
+/** What LMDB says of itself; its types leave that open. `free` is the tree that lists the free pages. */
+type Stats = Record<'root' | 'free', Record<'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>> &
+  Record<'pageSize' | 'lastPageNumber', number>;
 
 export class DataFile {
   readonly db: RootDatabase<Uint8Array, Uint8Array>;
@@ -37,21 +41,27 @@ export class DataFile {
     this.lending = Object.assign(Object.create(this.db) as DataFile['db'], LENDING);
   }
 
-  /** Writes one transaction, after those of earlier calls. `stored`: what goes to disk for a value. */
-  async write(
-    changes: readonly Change[],
-    stored = (_key: Uint8Array, value: Uint8Array): Uint8Array => value,
-  ): Promise<void> {
+  /** Writes one transaction, after those of earlier calls. */
+  async write(changes: readonly Change[]): Promise<void> {
     const { db } = this;
     await db.batch(() => {
       let handled: Promise<unknown> | undefined;
       for (const { key, value } of changes) {
         // One promise answers for the whole batch; those of its parts end with it.
-        const part = value === undefined ? db.remove(key) : db.put(key, stored(key, value));
+        const part = value === undefined ? db.remove(key) : db.put(key, value);
         if (part !== handled) part.catch(() => undefined);
         handled = part;
       }
     });
+  }
+
+  get use(): FileUse {
+    const { root, free, pageSize, lastPageNumber } = this.db.getStats() as Stats;
+    const pages = [root, free].reduce(
+      (sum, tree) => sum + tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages,
+      0,
+    );
+    return { used: pages * pageSize, free: (lastPageNumber + 1 - pages) * pageSize };
   }
 
   get isRead(): boolean {

@@ -7,7 +7,7 @@ import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { messageOf, SynodError } from '../../base/errors.ts';
 import { diskErrorCode } from '../../base/disk.ts';
-import { StoreDamage } from '../damage.ts';
+import { ReplicaDamage } from '../damage.ts';
 import { isThere } from '../../process/files.ts';
 
 const MAGIC = 0xbeefc0de;
@@ -59,20 +59,20 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
     tryOpen('data.mdb', 'r');
     const data = tryOpen('data.mdb', isReadOnly ? 'r' : 'r+');
     const damage = isThere(join(folder, 'data.mdb')) ? damageOf(data) : undefined;
-    if (damage !== undefined) throw new StoreDamage(folder, damage);
+    if (damage !== undefined) throw new ReplicaDamage(folder, damage);
   } finally {
     for (const fd of open) closeSync(fd);
   }
 }
 
 /** Throws NOT_FOUND if the folder has no store, and FAILED_PRECONDITION if that cannot be seen or its file cannot be read. */
-export function requireStoreIn(folder: string): void {
+export function requireReplicaIn(folder: string): void {
   try {
     accessSync(join(folder, 'data.mdb'), constants.R_OK);
   } catch (error) {
     const code = diskErrorCode(error);
     if (code === 'ENOENT' || code === 'ENOTDIR')
-      throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
+      throw new SynodError('NOT_FOUND', `${folder} holds no learner's replica: there is no data.mdb in it`);
     const advice = code === 'EACCES' ? '. Run this as the owner of the folder' : '';
     throw new SynodError('FAILED_PRECONDITION', `${folder} cannot be read: ${messageOf(error)}${advice}`);
   }

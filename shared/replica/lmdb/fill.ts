@@ -1,4 +1,4 @@
-/** For tools that write a learner's store outside of a learner. */
+/** For tools that write a learner's replica outside of a learner. */
 import type { Replica } from '../replica.ts';
 import { reasonOf } from './data-file.ts';
 

@@ -11,7 +11,7 @@ import { compareBytes } from '../../base/batch.ts';
 import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { isThere, syncFolder } from '../../process/files.ts';
-import type { Change } from '../rows.ts';
+import type { Change } from '../disk.ts';
 import { DataFile, reasonOf } from './data-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { fillLockFile } from './lock-file.ts';
@@ -64,14 +64,14 @@ export class Shrinking {
   }
 
   /** Never rejects: what goes wrong with the draft must not fail a transaction of the store. See `requireSound`. */
-  async add(changes: readonly Change[], stored?: Parameters<DataFile['write']>[1]): Promise<void> {
+  async add(changes: readonly Change[]): Promise<void> {
     if (this.#failure !== undefined) return;
     const copied: Change[] = [];
     for (const change of changes)
       if (this.#next === undefined || compareBytes(change.key, this.#next) < 0) copied.push(change);
       else if (change.value !== undefined) this.#addedBytes += bytesOf(change);
     try {
-      if (copied.length > 0) await this.file.write(copied, stored);
+      if (copied.length > 0) await this.file.write(copied);
     } catch (error) {
       this.#failure ??= error as Error;
       this.#failure = (await reasonOf(error)) as Error;

@@ -1,22 +1,18 @@
-/**
- * Gives checksums to the rows of a learner's store of format 1, which 0.1.0 began and 0.2.0 may have continued. It works in place, a few
- * megabytes in each transaction, with its progress in the identity: so it needs no space for a second file, and resumes after a crash.
- */
+/** Format 1, which 0.1.0 began and 0.2.0 may have continued, differs from format 2 only in that its rows have no checksums. */
 import { compareBytes } from '../../base/batch.ts';
-import { after } from '../../base/bytes.ts';
+import { after, briefPart } from '../../base/bytes.ts';
 import { decodeText } from '../../base/text.ts';
-import { toHex } from '../../machine/bytes.ts';
+import { encodeJson } from '../../machine/json.ts';
 import { RowSum } from '../../machine/row-sum.ts';
 import type { Row } from '../../machine/state-machine.ts';
-import { FORMAT, readState } from '../head.ts';
-import { keys, logInKey, PREFIX_BYTES } from '../rows.ts';
-import type { Rows } from '../rows.ts';
-import { sealed, unsealed } from '../lmdb/checksums.ts';
-import { machineOfKey } from '../lmdb/edges.ts';
-import { DAMAGED } from '../lmdb/rows.ts';
+import { isIntact, seal, unseal } from '../checksums.ts';
+import { CHECKPOINT_SPACING } from '../digest.ts';
+import type { DiskView, RowDisk } from '../disk.ts';
+import { keys, KINDS, logInKey, PREFIX_BYTES } from '../keys.ts';
+import { decodeProgress } from '../progress.ts';
 
 const AT_ONCE = { rows: 10_000, bytes: 4 * 1024 * 1024 };
-/** Above all keys. */
+/** This is above all keys. */
 const END = Uint8Array.of(0xff);
 
 interface Identity {
@@ -25,59 +21,78 @@ interface Identity {
   readonly sealedBelow?: string;
 }
 
-/** Does nothing to a store of another format. `raw`: the rows as they are on disk. Errors as its methods. */
-export async function addChecksums(raw: Rows): Promise<void> {
-  const { sealedBelow, ...identity } = bareIdentity(raw);
+/**
+ * Gives checksums to the rows of format 1, and does nothing to other formats. It works in place, a few megabytes in each transaction,
+ * with its progress in the identity. So it needs no space for a second file, and resumes after a crash.
+ */
+export async function addChecksums(disk: RowDisk): Promise<void> {
+  const { sealedBelow, ...identity } = bareIdentity(disk);
   if (identity.format !== 1) return;
   // A write beside a misplaced key goes astray.
-  for (const _pause of raw.checkKeys?.() ?? []);
-  let from = sealedBelow === undefined ? after(keys.identity()) : Buffer.from(sealedBelow, 'hex');
-  const damaged = damagedMachines(raw, from);
-  for (let page = pageAt(raw, from); page.length > 0; page = pageAt(raw, from)) {
+  for (const _pause of disk.checkKeys());
+  let from = sealedBelow === undefined ? after(keys.identity()) : Uint8Array.fromHex(sealedBelow);
+  const damaged = damagedMachines(disk, from);
+  for (let page = pageAt(disk, from); page.length > 0; page = pageAt(disk, from)) {
     from = after(page.at(-1)?.key ?? END);
     // A checksum would vouch for their damage. Without one they read as damaged, and the log is copied anew.
-    const sound = page.filter(({ key, value }) => value.length > 0 && !damaged.has(machineOfKey(key)));
-    await raw.commit([
-      ...sound.map(({ key, value }) => ({ key, value: sealed(key, value) })),
-      { key: keys.identity(), value: Buffer.from(JSON.stringify({ ...identity, sealedBelow: toHex(from) })) },
+    const sound = page.filter(({ key }) => key[0] !== KINDS.machine || !damaged.has(logInKey(key)));
+    await disk.commit([
+      ...sound,
+      { key: keys.identity(), value: encodeJson({ ...identity, sealedBelow: from.toHex() }) },
     ]);
   }
-  const value = sealed(keys.identity(), Buffer.from(JSON.stringify({ ...identity, format: FORMAT })));
-  await raw.commit([{ key: keys.identity(), value }]);
-  await raw.flush();
+  await disk.commit([{ key: keys.identity(), value: seal(keys.identity(), encodeJson({ ...identity, format: 2 })) }]);
+  await disk.flush();
 }
 
-/** Empty if the identity has a checksum, or is damaged, which its reader reports. */
-function bareIdentity(raw: Rows): Identity {
-  const row = raw.get(keys.identity());
+/** For a file that is only read: returns the function that gives each of its rows a checksum, or undefined if they have theirs. */
+export function sealerFor(disk: DiskView): ((row: Row) => Row) | undefined {
+  const { format, sealedBelow = '' } = bareIdentity(disk);
+  if (format !== 1) return undefined;
+  const end = Uint8Array.fromHex(sealedBelow);
+  const isSealed = (key: Uint8Array): boolean => key[0] !== KINDS.identity && compareBytes(key, end) < 0;
+  return (row) => (isSealed(row.key) ? row : sealRow(row));
+}
+
+/** It is empty if the identity has a checksum, or is damaged, which its reader reports. */
+function bareIdentity(disk: DiskView): Identity {
+  const row = disk.get(keys.identity());
   try {
-    return row === undefined ? {} : { ...(JSON.parse(decodeText(row)) as Identity) };
+    return row === undefined ? {} : { ...(JSON.parse(decodeText(briefPart(row, 0, row.length))) as Identity) };
   } catch {
     return {};
   }
 }
 
-function pageAt(raw: Rows, from: Uint8Array): Row[] {
+function sealRow({ key, value }: Row): Row {
+  return { key, value: value.length === 0 ? value : seal(key, briefPart(value, 0, value.length)) };
+}
+
+/** The next rows, with their checksums. */
+function pageAt(disk: DiskView, from: Uint8Array): Row[] {
   const page: Row[] = [];
   let bytes = 0;
-  for (const row of raw.range(from, END)) {
+  for (const row of disk.range(from, END)) {
     bytes += row.value.length;
-    if (page.push(row) >= AT_ONCE.rows || bytes >= AT_ONCE.bytes) break;
+    if (row.value.length > 0 && (page.push(sealRow(row)) >= AT_ONCE.rows || bytes >= AT_ONCE.bytes)) break;
   }
   return page;
 }
 
 /** The numbers of the logs whose state machines' rows do not have their fingerprints. */
-function damagedMachines(raw: Rows, sealedBelow: Uint8Array): Set<number | undefined> {
-  const valueOf = ({ key, value }: Row): Uint8Array =>
-    compareBytes(key, sealedBelow) < 0 ? (unsealed(key, value) ?? DAMAGED) : value;
+function damagedMachines(disk: DiskView, sealedBelow: Uint8Array): Set<number> {
+  const valueOf = ({ key, value }: Row): Uint8Array => {
+    if (compareBytes(key, sealedBelow) >= 0) return briefPart(value, 0, value.length);
+    return isIntact(key, value) ? unseal(value) : new Uint8Array(0);
+  };
+  const logs = Array.from(disk.range(...keys.ofKind(KINDS.progress)), (row) => {
+    return [logInKey(row.key), decodeProgress(0, valueOf(row), CHECKPOINT_SPACING.slots)?.sum] as const;
+  });
   const damaged = new Set<number>();
-  for (const state of [...raw.range(...keys.states())]) {
-    const log = logInKey(state.key);
-    const sum = readState(log, valueOf(state))?.sum;
+  for (const [log, sum] of logs) {
     const found = new RowSum(sum?.version ?? 1);
-    for (const row of raw.range(...keys.machines(log)))
-      found.add({ key: row.key.subarray(PREFIX_BYTES), value: valueOf(row) });
+    for (const row of disk.range(...keys.ofLog(KINDS.machine, log)))
+      found.count(row.key, PREFIX_BYTES, valueOf(row), 1);
     if (sum?.equals(found) !== true) damaged.add(log);
   }
   return damaged;

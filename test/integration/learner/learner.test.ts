@@ -16,7 +16,7 @@ import { Sessions } from '../../../shared/machine/sessions.ts';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { ReadRequest, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { CLIENT, LearnerCluster, command, noOp, open } from '../../support/learner.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { refusal, refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
@@ -163,7 +163,7 @@ describe('learning', () => {
     const held = (): (number | undefined)[] =>
       cluster.acceptors.map((acceptor) => acceptor.held.get(identity.disk)?.get('x')?.held);
     await cluster.stopLearner(1);
-    learner = await cluster.startLearner(1, {}, await openMemoryStore(disk, { identity }));
+    learner = await cluster.startLearner(1, {}, await openMemoryReplica(disk, { identity }));
     cluster.vote('x', 0, [open(), command(0, 1, 'a')]);
     await until(() => applied() === 2);
     cluster.vote('x', 2, [command(0, 2, 'b')]);
@@ -172,7 +172,7 @@ describe('learning', () => {
     /** Of rows that hold batches; the slot is at the end of the key. */
     const BATCH_KEY = 2;
     disk.damage((key, value) => (key[0] === BATCH_KEY && key.at(-1) === 2 ? value.subarray(0, 9) : value));
-    learner = await cluster.startLearner(1, {}, await openMemoryStore(disk, { identity }));
+    learner = await cluster.startLearner(1, {}, await openMemoryReplica(disk, { identity }));
     client = cluster.client(learner);
     expect(await read()).toEqual(['1:a']);
     expect(await refusal(() => read({ from: 2 }))).toMatchObject({

@@ -12,7 +12,7 @@ import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { LearnerCluster, command, open } from '../../support/learner.ts';
 import { refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
@@ -43,7 +43,7 @@ const agreed = (): number[] =>
 /** A store whose digests are wrong from the first fixed slot on. */
 async function planted(learner: number): Promise<Replica> {
   const identity = { cluster: 'test', learner: String(learner), disk: 'ab'.repeat(16) };
-  const store = await openMemoryStore(new MemoryDisk(), { identity });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity });
   const real = store.digestAt.bind(store);
   store.digestAt = (log, slot) => real(log, slot)?.map((byte) => (log === 'x' ? byte ^ 1 : byte));
   return store;
@@ -414,7 +414,7 @@ describe('a learner that is behind', () => {
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 700);
     const disk = new MemoryDisk();
     let flushed = (): void => undefined;
-    const store = await openMemoryStore(disk, {
+    const store = await openMemoryReplica(disk, {
       identity: { cluster: 'test', learner: '2', disk: 'ab'.repeat(16) },
     });
     disk.flushes = new Promise((resolve) => (flushed = resolve));

@@ -21,7 +21,7 @@ import type { Target } from '../../../shared/backup/target.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { readReplica } from '../../../shared/replica/lmdb/open.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { BEGIN, Followed, putOf, STORE } from '../../support/followed.ts';
 import { synodctl } from '../../support/synodctl.ts';
@@ -150,7 +150,7 @@ describe('points', () => {
     await cluster.rounds(follower);
     const into = join(root, 'new');
     expect(await backup('restore', '--revision', '2', '--into', into)).toMatchObject({ code: 0 });
-    const restored = await readLearnerStore(join(into, 'learner-1'));
+    const restored = await readReplica(join(into, 'learner-1'));
     const { revision } = restored.view(STORE, readHead);
     await restored.close();
     expect(revision).toBeGreaterThan(far + 1);

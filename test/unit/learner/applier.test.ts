@@ -18,7 +18,7 @@ import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { MemoryCall } from '../../support/calls.ts';
 import { logsThat, resourcesOn, schedulerOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -40,7 +40,7 @@ interface Rig {
 }
 
 async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(1)): Promise<Rig> {
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
   const later: (() => void)[] = [];
   const fetched = new Set<string>();
   let now = 0;

@@ -19,7 +19,7 @@ import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { resourcesOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, EVERYTHING, IDENTITY, clientOf, command, digests, open } from '../replica/support.ts';
 
@@ -64,7 +64,7 @@ class Learners {
         id,
         quorum: majority(3),
         acceptors: [1, 2, 3],
-        store: await openMemoryStore(disk, { identity: IDENTITY, machineOf, checkpointSlots: 16 }),
+        store: await openMemoryReplica(disk, { identity: IDENTITY, machineOf, checkpointSlots: 16 }),
         newHash: () => createHash('sha256'),
         ...{ saveMs: 100, checkMs: 1e9, queueBytesMax: 1e9, compareMs: 1e9 },
         copies: { nearSlots: 20, partBytes: 100 },
@@ -800,7 +800,7 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
     ],
   ])('is found by %s', async (_, find) => {
     const machineOf = (each: string) => (each === LOG ? rowsMachine(-1) : undefined);
-    const store = await openMemoryStore(await withoutRow(new Learners()), {
+    const store = await openMemoryReplica(await withoutRow(new Learners()), {
       identity: IDENTITY,
       machineOf,
       checkpointSlots: 16,

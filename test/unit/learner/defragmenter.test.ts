@@ -1,7 +1,7 @@
 /** Goal: a file shrinks by itself only when that is worth it, and a failure is no reason to hurry. Method: a manual clock, and a replica whose file is said to have some size. */
 import { expect, jest, test } from '@jest/globals';
 import { Defragmenter } from '../../../services/learner/trim/defragmenter.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING as timing } from '../../../shared/base/timing.ts';
 import { schedulerOn } from '../../support/learner-ports.ts';
@@ -12,7 +12,7 @@ const MIB = 1024 * 1024;
 
 test('a file shrinks once most of it, and much, has been free for a minute; on a full disk with one warning', async () => {
   const clock = new ManualClock();
-  const store = await openMemoryStore(new MemoryDisk(), { identity: { cluster: 'c', learner: '1', disk: 'd' } });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity: { cluster: 'c', learner: '1', disk: 'd' } });
   const use = jest.spyOn(store, 'fileUse', 'get');
   const shrink = jest.spyOn(store, 'shrink').mockRejectedValue(new SynodError('RESOURCE_EXHAUSTED', 'full'));
   const warn = jest.fn();

@@ -12,13 +12,13 @@ import { retention } from '../../../shared/machine/retention.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 
 /** A learner that has applied the end of a log, and to which acceptors spoke of these logs. */
 async function learner(heard: readonly string[]) {
   const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf });
   const end = { kind: 'command', client: clientOf(1), session: 0, sequence: 1, acknowledged: 0 } as const;
   const entries = [open(1), { ...end, payload: encodeJson({ end: 'x' }) }].map(encodeEntry);
   await applyAll(store, [{ log: RETENTION_LOG, first: 0, ballot: BALLOT, batch: Batch.of(entries) }]);

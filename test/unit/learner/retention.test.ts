@@ -22,7 +22,7 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { schedulerOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { batchesOf, clientOf, command, IDENTITY, open } from '../replica/support.ts';
 
@@ -62,7 +62,7 @@ function nodeOn(store: Replica, clock: ManualClock): LearnerNode {
 
 /** What is left of 1,000 commands of 1 KB after some seconds. */
 async function keptAmong(learners: number): Promise<LogProgress | undefined> {
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
   const payload = Buffer.from('{"add":"x","by":1}'.padEnd(1_000));
   const sender = { client: clientOf(1), session: 0, payload };
   const commands = Array.from({ length: 1_000 }, (_, i): Entry => ({
@@ -112,7 +112,7 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
   ];
   const storeAfter = async (...commands: string[]): Promise<Replica> => {
     const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf });
     await applyAll(
       store,
       batchesOf(RETENTION_LOG, entriesOf(commands), () => 1),
@@ -154,7 +154,7 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
 describe('a session table that is not in memory', () => {
   const CLIENTS = 40;
   const disk = new MemoryDisk();
-  const started = (on = disk): Promise<Replica> => openMemoryStore(on, { identity: IDENTITY });
+  const started = (on = disk): Promise<Replica> => openMemoryReplica(on, { identity: IDENTITY });
 
   beforeAll(async () => {
     const clients = Array.from({ length: CLIENTS }, (_, i) => i);

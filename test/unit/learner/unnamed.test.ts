@@ -10,7 +10,7 @@ import { KINDS, logInKey } from '../../../shared/replica/rows.ts';
 import { withoutProposers } from '../../support/learner-ports.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { batchesOf, IDENTITY, someLog } from '../replica/support.ts';
 
@@ -25,9 +25,9 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
 ])('the rows of a log whose state row was damaged %s', async (_, { heard, isLearned, isNamed = true }, numbers) => {
   const [disk, clock] = [new MemoryDisk(), new ManualClock()];
   const logOf = (log: string) => batchesOf(log, someLog(20), () => 10);
-  await applyAll(await openMemoryStore(disk, { identity: IDENTITY }), [...logOf('x'), ...logOf('y')]);
+  await applyAll(await openMemoryReplica(disk, { identity: IDENTITY }), [...logOf('x'), ...logOf('y')]);
   disk.damage((key, value) => (key[0] === KINDS.state && logInKey(key) === 1 ? Buffer.alloc(0) : value));
-  const store = await openMemoryStore(disk, { identity: IDENTITY });
+  const store = await openMemoryReplica(disk, { identity: IDENTITY });
   if (isLearned) await applyAll(store, logOf('x'));
   const node = new LearnerNode(
     {

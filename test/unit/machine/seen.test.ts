@@ -10,14 +10,14 @@ import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { stores } from '../../../shared/machine/stores.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 import { onResult } from '../../support/replica.ts';
 
 const LATE = { refused: expect.stringContaining('since this command was sent') as unknown, late: true };
 
 async function start(machine: StateMachine) {
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
   const log = RETENTION_LOG;
   let next = 0;
   let result: unknown;

@@ -18,7 +18,7 @@ import { KINDS } from '../../../shared/replica/rows.ts';
 import { sinkOf } from '../../../shared/replica/sink.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, IDENTITY, clientOf, open } from './support.ts';
 
 const TIMES = 140;
@@ -207,18 +207,18 @@ test.each<[string, (rows: ReadableRows) => unknown]>([
     return A;
   };
   const [disk, options] = [new MemoryDisk(), machineWith({ apply: swallow, read: swallow })];
-  await applyAll(await openMemoryStore(disk, options), [commandAt(0), commandAt(1)]);
+  await applyAll(await openMemoryReplica(disk, options), [commandAt(0), commandAt(1)]);
   disk.damage((key, value) => (key[0] === KINDS.machine ? Buffer.alloc(0) : value));
-  const asked = await openMemoryStore(disk, options);
+  const asked = await openMemoryReplica(disk, options);
   expect(() => asked.ask('own', A)).toThrow(/damaged row "a"/);
-  const store = await openMemoryStore(disk, options);
+  const store = await openMemoryReplica(disk, options);
   await applyAll(store, [commandAt(2)]);
   expect([...store.stopped()]).toMatchObject([{ log: 'own', slot: 2, isDamaged: true }]);
 });
 
 test('a read of an entry that changed on disk names the checksum', async () => {
   const disk = new MemoryDisk();
-  const store = await openMemoryStore(disk, { identity: IDENTITY });
+  const store = await openMemoryReplica(disk, { identity: IDENTITY });
   await applyAll(store, [{ log: 'x', first: 0, batch: Batch.of([encodeEntry(open(1))]), ballot: BALLOT }]);
   disk.damage((key, value) => (key[0] === KINDS.batch ? new Uint8Array(0) : value));
   expect(() => store.readBatches('x', 0, 1, 1_000)).toThrow('the record of slot 0 has a wrong checksum');

@@ -6,7 +6,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
@@ -114,7 +114,7 @@ describe.each(['format 2', 'format 1', 'format 1, opened'])('in a store of %s', 
     test('at a read of a snapshot', async () => {
       const store = await damaged();
       const snapshot = store.snapshotOf(log);
-      expect(() => snapshot.rows.get(bytes(name))).toThrow("of the learner's store");
+      expect(() => snapshot.rows.get(bytes(name))).toThrow("of the learner's replica");
       snapshot.close();
       await store.close();
     });

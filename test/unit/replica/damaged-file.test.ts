@@ -1,5 +1,5 @@
 /**
- * Goal: a learner's store whose files are not whole, or cannot be opened, is refused with the reason. Method: LMDB itself, which would
+ * Goal: a learner's replica whose files are not whole, or cannot be opened, is refused with the reason. Method: LMDB itself, which would
  * end this process; each store is opened as it was first, as a control.
  */
 import { spawnSync } from 'node:child_process';
@@ -27,11 +27,11 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { Row } from '../../../shared/machine/state-machine.ts';
 import { sealed } from '../../../shared/replica/lmdb/checksums.ts';
-import { openReplica, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica, readReplica } from '../../../shared/replica/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { keys, KINDS } from '../../../shared/replica/rows.ts';
-import { applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
@@ -108,7 +108,7 @@ test.each<[string, (file: string) => void, RegExp]>([
   damage(join(folder, 'data.mdb'));
   const refused = { code: 'DATA_LOSS', message: expect.stringMatching(why) as unknown };
   await expect(openReplica({ folder, identity: IDENTITY })).rejects.toMatchObject(refused);
-  await expect(readLearnerStore(folder)).rejects.toMatchObject(refused);
+  await expect(readReplica(folder)).rejects.toMatchObject(refused);
 });
 
 test('a page that LMDB itself refuses is named as damage of the whole store', () => {
@@ -159,8 +159,8 @@ test('a store in which a log got the number of another is refused: one would rem
 
 test('a log whose name cannot be read can be left out by its number, so that the others can be restored', async () => {
   const folder = await withSecondLog('unnamed', 'second', 'Second');
-  await expect(readLearnerStore(folder)).rejects.toThrow("--without '#2'");
-  const store = await readLearnerStore(folder, ['#2']);
+  await expect(readReplica(folder)).rejects.toThrow("--without '#2'");
+  const store = await readReplica(folder, ['#2']);
   expect([...store.logs()]).toMatchObject([{ log: 'x', held: 3_000 }]);
   await store.close();
 });
@@ -174,8 +174,8 @@ test.each([
   async (name, begin) => {
     const key = '\x01\0\0\0\x01\x01x';
     const folder = await withSecondLog(name, key, begin + key.slice(2));
-    await expect(readLearnerStore(folder)).rejects.toThrow(/leave it out: --without '#1'$/);
-    const store = await readLearnerStore(folder, ['#1']);
+    await expect(readReplica(folder)).rejects.toThrow(/leave it out: --without '#1'$/);
+    const store = await readReplica(folder, ['#1']);
     for (const _pause of store.check());
     expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'second', held: 10 }], []]);
     await store.close();
@@ -194,8 +194,8 @@ test('a page that would end whoever scans it is named to a restore, which can ta
   const bytes = readFileSync(file);
   const page = Math.floor(bytes.indexOf('row-1300in the first') / 4_096) * 4_096;
   writeFileSync(file, bytes.fill(0, page, page + 4_096));
-  await expect(readLearnerStore(folder, ['x'])).rejects.toThrow(/cannot be read as a whole: .* --without '#0'/);
-  const store = await readLearnerStore(folder, ['x', '#0']);
+  await expect(readReplica(folder, ['x'])).rejects.toThrow(/cannot be read as a whole: .* --without '#0'/);
+  const store = await readReplica(folder, ['x', '#0']);
   expect(store.read('second', 0, EVERYTHING)).toHaveLength(10);
   await store.close();
 });
@@ -214,7 +214,7 @@ test('a restore does not take a log for whole if a wrong offset in a page hides 
       if (bytes.indexOf(second!, key) === key) bytes.copy(bytes, page + 24 + at, page + 22 + at, page + 24 + at);
     }
   writeFileSync(file, bytes);
-  const store = await readLearnerStore(folder);
+  const store = await readReplica(folder);
   for (const _pause of store.check());
   expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
   await store.close();
@@ -222,7 +222,7 @@ test('a restore does not take a log for whole if a wrong offset in a page hides 
 
 test('a restore takes a sound log although the damaged key of another has its number', async () => {
   const folder = await withSecondLog('same number', '\x02\x06second', '\x01\x06second');
-  const store = await readLearnerStore(folder, ['#2']);
+  const store = await readReplica(folder, ['#2']);
   for (const _pause of store.check());
   expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'x', held: 3_000 }], []]);
   await store.close();
@@ -233,7 +233,7 @@ test('negative control: the rows of a log that was ended, and are not removed ye
   const store = await openReplica({ folder, identity: IDENTITY });
   store.end('x');
   await store.close();
-  const read = await readLearnerStore(folder);
+  const read = await readReplica(folder);
   expect(read.logCount).toBe(0);
   await read.close();
 });
@@ -243,7 +243,7 @@ test("a lock file that a reader makes belongs to the store's owner, also if the 
   const [data, lock] = [join(folder, 'data.mdb'), join(folder, 'lock.mdb')];
   rmSync(lock, { force: true });
   if (process.getuid?.() === 0) chownSync(data, 65_534, 65_534);
-  await (await readLearnerStore(folder)).close();
+  await (await readReplica(folder)).close();
   expect(statSync(lock).uid).toBe(statSync(data).uid);
 });
 
@@ -279,7 +279,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     const folder = await withRows('leaf');
     misplace(folder, 'key-0003');
     await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: a key .* out of order/);
-    const store = await readLearnerStore(folder, ['#9']);
+    const store = await readReplica(folder, ['#9']);
     expect(store.read('x', 2_999, EVERYTHING)).toHaveLength(1);
     await store.close();
   });

@@ -16,7 +16,7 @@ import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
-import { MemoryDisk, openMemoryStore, applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica, applyAll } from '../../../services/local/embedded/memory-replica.ts';
 import { EVERYTHING, IDENTITY, batchesOf, digests, seen, someLog } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
@@ -28,7 +28,7 @@ describe('a crash of the machine', () => {
     const entries = someLog(900);
     const disk = new MemoryDisk();
     const flushed = disk.flushes;
-    let store = await openMemoryStore(disk, { identity: IDENTITY, saveSlots: 100 });
+    let store = await openMemoryReplica(disk, { identity: IDENTITY, saveSlots: 100 });
     let lost = 0;
     for (let round = 0; round < 6; round++) {
       const at = store.progress('x')?.next ?? 0;
@@ -44,7 +44,7 @@ describe('a crash of the machine', () => {
       expect(held).toBe(second.first);
       disk.crash();
       disk.flushes = flushed;
-      store = await openMemoryStore(disk, { identity: IDENTITY, saveSlots: 100 });
+      store = await openMemoryReplica(disk, { identity: IDENTITY, saveSlots: 100 });
       expect(store.progress('x')?.next).toBe(held);
       lost += next - held;
     }
@@ -62,7 +62,7 @@ describe('a crash of the machine', () => {
 
   test('a failed write or sync stops the store, and nothing after it is held', async () => {
     const disk = new MemoryDisk();
-    const store = await openMemoryStore(disk, { identity: IDENTITY });
+    const store = await openMemoryReplica(disk, { identity: IDENTITY });
     const failures: string[] = [];
     onEvent(store, 'failed', ({ error }) => failures.push(error.message));
     await applyAll(
@@ -80,21 +80,21 @@ describe('a crash of the machine', () => {
     disk.failure = undefined;
     await expect(store.save()).rejects.toThrow(/EIO/);
     expect(store.progress('x')?.held).toBe(50);
-    expect(failures).toEqual(["the learner's store could not be written: EIO"]);
+    expect(failures).toEqual(["the learner's replica could not be written: EIO"]);
   });
 });
 
 describe('damage', () => {
   const plant = async (change: (value: Uint8Array, slot: number) => Uint8Array | undefined): Promise<string> => {
     const disk = new MemoryDisk();
-    const store = await openMemoryStore(disk, { identity: IDENTITY });
+    const store = await openMemoryReplica(disk, { identity: IDENTITY });
     await applyAll(
       store,
       batchesOf('x', someLog(100), () => 10),
     );
     await store.close();
     disk.damage((key, value) => (key[0] === BATCH_KEY ? change(value, key[12] ?? 0) : value));
-    const again = await openMemoryStore(disk, { identity: IDENTITY });
+    const again = await openMemoryReplica(disk, { identity: IDENTITY });
     await applyAll(
       again,
       batchesOf('other', someLog(20), () => 20),
@@ -128,14 +128,14 @@ describe('damage', () => {
 
   test('what stands below it is read, and nothing is held, whatever was held before', async () => {
     const disk = new MemoryDisk();
-    const store = await openMemoryStore(disk, { identity: IDENTITY });
+    const store = await openMemoryReplica(disk, { identity: IDENTITY });
     await applyAll(
       store,
       batchesOf('x', someLog(100), () => 10),
     );
     await store.close();
     disk.damage((key, value) => (key[0] === BATCH_KEY && key[12] === 50 ? value.subarray(0, 9) : value));
-    const again = await openMemoryStore(disk, { identity: IDENTITY });
+    const again = await openMemoryReplica(disk, { identity: IDENTITY });
     expect(again.progress('x')).toMatchObject({ next: 100, held: 100 });
     expect(again.read('x', 0, EVERYTHING)).toHaveLength(50);
     expect(again.progress('x')).toMatchObject({ next: 50, held: 0 });
@@ -158,7 +158,7 @@ describe('damage', () => {
     ['whose name cannot be read is taken anew', () => Uint8Array.of(200), []],
   ])('a log %s when the row that says how far it is was damaged', async (_, hurt, stopped) => {
     const disk = new MemoryDisk();
-    const store = await openMemoryStore(disk, { identity: IDENTITY });
+    const store = await openMemoryReplica(disk, { identity: IDENTITY });
     for (const log of ['xx', 'yy'])
       await applyAll(
         store,
@@ -166,7 +166,7 @@ describe('damage', () => {
       );
     await store.close();
     disk.damage((key, value) => (key[0] === STATE_KEY && key[4] === 2 ? hurt(value) : value));
-    const again = await openMemoryStore(disk, { identity: IDENTITY });
+    const again = await openMemoryReplica(disk, { identity: IDENTITY });
     expect([...again.stopped()].map(({ log }) => log)).toEqual(stopped);
     await applyAll(again, [
       ...batchesOf('yy', someLog(100), () => 50),
@@ -178,13 +178,13 @@ describe('damage', () => {
   test('a key that changed neither gives the rows of a log to another, nor has them removed', async () => {
     const disk = new MemoryDisk();
     await applyAll(
-      await openMemoryStore(disk, { identity: IDENTITY }),
+      await openMemoryReplica(disk, { identity: IDENTITY }),
       batchesOf('x', someLog(100), () => 10),
     );
     const key = keys.content(KINDS.leftover, 1, Uint8Array.of(0));
     // The second is the mark of another log, whose number has changed.
     await disk.rows().commit([key, keys.leftover(1)].map((each) => ({ key: each, value: Uint8Array.of(1) })));
-    const store = await openMemoryStore(disk, { identity: IDENTITY });
+    const store = await openMemoryReplica(disk, { identity: IDENTITY });
     store.sweep(1_000);
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(100);
     disk.damage(([kind], value) => (kind === KINDS.state || kind === KINDS.leftover ? undefined : value));

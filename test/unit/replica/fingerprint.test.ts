@@ -3,7 +3,7 @@
  * machine (R11, R16). Method: stores in memory, whose rows of progress are cut to what 0.2.0 wrote.
  */
 import { expect, test } from '@jest/globals';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
@@ -34,7 +34,7 @@ const ENTRIES = Array.from({ length: END }, (_, slot): Entry => {
 });
 
 const openOn = (disk: MemoryDisk): Promise<Replica> =>
-  openMemoryStore(disk, { identity: IDENTITY, machineOf: () => machine, checkpointSlots: 8 });
+  openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => machine, checkpointSlots: 8 });
 
 const slots = (first: number, end: number) => ({
   log: LOG,

@@ -1,5 +1,5 @@
 /**
- * Goal: a learner's store waits for space and goes on, and says that the disk is full where nobody waits. Method: a small file system of
+ * Goal: a learner's replica waits for space and goes on, and says that the disk is full where nobody waits. Method: a small file system of
  * its own, which takes root.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -39,7 +39,7 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, IDENTITY, batchesOf, clientOf, command, open, someLog } from './support.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-full-'));
@@ -272,7 +272,7 @@ function fill(left = 256 * 1024): void {
   test.each([false, true])(
     'removes an abandoned copy when the next one needs its space (restart: %s)',
     async (restarts) => {
-      const source = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+      const source = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY });
       const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(100_000) })]);
       for (let first = 0; first < 40; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
       const { header, rows } = source.copyOut('x');
@@ -295,7 +295,7 @@ function fill(left = 256 * 1024): void {
   );
 
   test.each([KINDS.machine, KINDS.session])('writes no row of kind %i between earlier ones of a copy', async (kind) => {
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY });
     const copy = store.copyIn({ log: 'x', next: 1, digest: new Uint8Array(32) });
     const row = (key: number) => ({ kind, key: Uint8Array.of(key), value: Uint8Array.of(1), more: false });
     await copy.add([row(1), row(3)]);
@@ -358,7 +358,7 @@ function fill(left = 256 * 1024): void {
   );
 
   test('goes on when a log is ended whose first copy has filled the disk', async () => {
-    const source = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+    const source = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY });
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(100_000) })]);
     for (let first = 0; first < 90; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
     const { header, rows } = source.copyOut('x');

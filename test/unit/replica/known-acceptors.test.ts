@@ -3,13 +3,13 @@ import { expect, test } from '@jest/globals';
 import { rosterOf } from '../../../shared/membership/configuration.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { firstOf, nextOf } from '../../support/configurations.ts';
 import { IDENTITY } from './support.ts';
 
 test('damage to the rows of roster and configuration changes nothing for a learner that wrote or read them', async () => {
   const disk = new MemoryDisk();
-  const open = (): Promise<Replica> => openMemoryStore(disk, { identity: IDENTITY });
+  const open = (): Promise<Replica> => openMemoryReplica(disk, { identity: IDENTITY });
   const knownTo = ({ known }: Replica): unknown[] => [known.roster(), known.later()];
   const [roster, later] = [rosterOf(firstOf()), nextOf(firstOf(), [1, 2, 4])];
   const writer = await open();

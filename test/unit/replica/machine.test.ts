@@ -25,7 +25,7 @@ import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, IDENTITY, batchesOf, clientOf, open, someLog } from './support.ts';
 import { onEvent, onResult } from '../../support/replica.ts';
 
@@ -43,7 +43,7 @@ const failing: StateMachine = {
 function openWith(disk: MemoryDisk, pause = 100): Promise<Replica> {
   const machineOf = (log: string): StateMachine | undefined =>
     log.startsWith('counters') ? counters(pause) : log === 'failing' ? failing : undefined;
-  return openMemoryStore(disk, { identity: IDENTITY, machineOf, saveSlots: 100 });
+  return openMemoryReplica(disk, { identity: IDENTITY, machineOf, saveSlots: 100 });
 }
 
 /** A log of one client that sends these commands. */
@@ -108,7 +108,7 @@ describe('a log with a state machine', () => {
       batchesOf('counters', entries, () => 9),
     );
     await other.close();
-    const plain = await openMemoryStore(disk, { identity: IDENTITY });
+    const plain = await openMemoryReplica(disk, { identity: IDENTITY });
     expect(plain.digestAt('counters', 3)).not.toEqual(store.digestAt('counters', 3));
   });
 
@@ -160,7 +160,7 @@ describe('a log with a state machine', () => {
     const apply = (): never => {
       throw proxy;
     };
-    const store = await openMemoryStore(new MemoryDisk(), {
+    const store = await openMemoryReplica(new MemoryDisk(), {
       identity: IDENTITY,
       machineOf: () => ({ ...failing, apply }),
     });
@@ -256,7 +256,7 @@ describe('a machine of somebody else', () => {
           .join(),
       );
     const machine: StateMachine = { check: (command) => command, apply, read };
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
     const [sent] = batchesOf('own', entries(commands), () => 9);
     // As it comes from the network: a slice of a Buffer is no copy.
     const batch = Batch.from(Buffer.from(sent!.batch.bytes), sent!.batch.count);
@@ -339,13 +339,13 @@ describe('a machine of somebody else', () => {
     const disk = new MemoryDisk();
     const log = `${MACHINE_LOG_PREFIX}own`;
     const batches = batchesOf(log, logOf([add('a')]), () => 9);
-    let store = await openMemoryStore(disk, { identity: IDENTITY });
+    let store = await openMemoryReplica(disk, { identity: IDENTITY });
     await applyAll(store, batches);
     expect([...store.stopped()]).toMatchObject([
       { log, slot: 0, reason: expect.stringContaining('no state machine "own"') as unknown },
     ]);
     await store.close();
-    store = await openMemoryStore(disk, { identity: IDENTITY, machineOf: () => counters() });
+    store = await openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => counters() });
     await applyAll(store, batches);
     expect(ask(store, { get: 'a' }, log)).toMatchObject({ value: 1 });
   });
@@ -378,7 +378,7 @@ describe('recorded logs', () => {
 describe('a log that was ended', () => {
   const trim = { trim: 'x', below: 1 };
   const machineOf = (log: string): StateMachine | undefined => (log === RETENTION_LOG ? retention : undefined);
-  const openStore = (disk: MemoryDisk): Promise<Replica> => openMemoryStore(disk, { identity: IDENTITY, machineOf });
+  const openStore = (disk: MemoryDisk): Promise<Replica> => openMemoryReplica(disk, { identity: IDENTITY, machineOf });
   const batches = (log: string, commands: readonly object[]): ChosenBatch[] =>
     batchesOf(log, logOf(commands as CounterCommand[]), () => 9);
 
@@ -456,7 +456,7 @@ describe('the stores', () => {
     Buffer.from(stores.check(Buffer.from(JSON.stringify(command)), 3)).toString();
 
   test('have numbers that are never used again, and the first port that is free', async () => {
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => stores });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => stores });
     const results: unknown[] = [];
     onResult(store, (_log, _slot, _command, result) => results.push(JSON.parse(Buffer.from(result).toString())));
     const commands = [
@@ -494,7 +494,7 @@ describe('the stores', () => {
 
   test('are not listed once a row is missing on disk: its store would count as deleted', async () => {
     const disk = new MemoryDisk();
-    const store = await openMemoryStore(disk, { identity: IDENTITY, machineOf: () => stores });
+    const store = await openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => stores });
     const list = (): string => Buffer.from(store.ask(STORES_LOG, Buffer.from('{}'))).toString();
     await applyAll(
       store,
@@ -512,7 +512,7 @@ describe('the stores', () => {
     const used = await lastUsed(1, (log) =>
       log === storeLog(2) ? Promise.reject(endedError(log)) : Promise.resolve(ends.get(log) ?? 0),
     );
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => stores });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => stores });
     const commands = [{ create: 'a', used }, { create: 'b' }] as unknown as CounterCommand[];
     await applyAll(
       store,

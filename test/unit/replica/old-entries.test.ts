@@ -8,7 +8,7 @@ import type { Entry } from '../../../shared/machine/entry.ts';
 import { checkSums } from '../../../shared/replica/disk-check.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, open } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
@@ -28,7 +28,7 @@ const row =
     key[0] === kind && numbers.includes(numberInKey(key));
 
 const openOn = (disk: MemoryDisk): Promise<Replica> =>
-  openMemoryStore(disk, {
+  openMemoryReplica(disk, {
     identity: IDENTITY,
     machineOf: (log) => (log === LOG ? counters() : undefined),
     checkpointSlots: 16,

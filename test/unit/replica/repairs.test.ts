@@ -19,7 +19,7 @@ import { fnv1a } from '../../../shared/base/bytes.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
 import { CopyIn, inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/pieces.ts';
-import { StoreDamage } from '../../../shared/replica/damage.ts';
+import { ReplicaDamage } from '../../../shared/replica/damage.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
 import { Saver } from '../../../shared/replica/saver.ts';
@@ -30,12 +30,12 @@ import { readOnlyTxn } from '../../../shared/kv/txn.ts';
 import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { Prng } from '../../support/prng.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { BALLOT, EVERYTHING, IDENTITY, batchesOf, clientOf, command, open, someLog } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
 const openOn = (disk: MemoryDisk): Promise<Replica> =>
-  openMemoryStore(disk, { identity: IDENTITY, machineOf: (log) => (log === 'counters' ? counters() : undefined) });
+  openMemoryReplica(disk, { identity: IDENTITY, machineOf: (log) => (log === 'counters' ? counters() : undefined) });
 
 /** Commands that add one to each of these counters, or clear them, in one batch, after a session was opened. */
 function adding(names: readonly string[], first = 0, field = 'add') {
@@ -272,7 +272,7 @@ test('a copy without a row of the state machine is refused also where the machin
   const store = await openOn(new MemoryDisk());
   await applyAll(store, [adding(['a', 'b', 'c'])]);
   const { header, rows } = store.copyOut('counters');
-  const plain = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+  const plain = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY });
   const copy = plain.copyIn(header);
   await copy.add([...rows].filter(({ kind, key }) => kind !== KINDS.machine || Buffer.from(key).toString() !== 'b'));
   await expect(copy.finish()).rejects.toThrow(/lacks rows of the state machine/);
@@ -294,7 +294,7 @@ test('a copy of a log that 0.1.0 wrote is taken, and its entries are counted', a
 describe('a learner without the state machine of a log', () => {
   const LOG = `${MACHINE_LOG_PREFIX}counters`;
   const openAs = (disk: MemoryDisk, hasMachine: boolean): Promise<Replica> =>
-    openMemoryStore(disk, { identity: IDENTITY, machineOf: () => (hasMachine ? counters() : undefined) });
+    openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => (hasMachine ? counters() : undefined) });
 
   async function storeWithCounters(): Promise<MemoryDisk> {
     const disk = new MemoryDisk();
@@ -368,7 +368,7 @@ test('damage that is not of one log ends the store, and its owner is told once',
   await applyAll(store, [...batchesOf('plain', someLog(20), () => 10), adding(['a'])]);
   const failures: Error[] = [];
   onEvent(store, 'failed', ({ error }) => failures.push(error));
-  disk.unreadable = new StoreDamage('/data', 'a page is gone');
+  disk.unreadable = new ReplicaDamage('/data', 'a page is gone');
   for (const log of ['plain', 'counters']) expect(() => store.read(log, 0, EVERYTHING)).toThrow();
   expect(failures).toEqual([disk.unreadable]);
   await expect(store.save()).rejects.toThrow('a page is gone');
@@ -530,7 +530,7 @@ test.each([
   ['pauses if it passes over many rows whose deletion is not saved (R14)', false, 4],
   ['needs no pause once it is saved (control)', true, 0],
 ])('a transaction that finds nothing, in a command or as a read, %s', async (_, isSaved, pauses) => {
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => storeMachine });
+  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => storeMachine });
   await applyAll(
     store,
     batchesOf('s', [open(1)], () => 1),
@@ -627,7 +627,7 @@ describe('a transaction of many short lists pauses by the size of what it reads 
   const op = ($case: string, value: object): object => ({ request: { $case, value } });
 
   async function pausesOf(puts: readonly object[], ops: readonly object[]): Promise<number> {
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => storeMachine });
+    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => storeMachine });
     const apply = (first: number, requests: readonly object[]): number => {
       const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests } as never)).finish();
       const entry = first === 0 ? open(1) : ({ ...command(1, 0, first), payload } as Entry);

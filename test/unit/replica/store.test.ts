@@ -18,7 +18,7 @@ import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch, Stopped } from '../../../shared/replica/types.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
-import { applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
+import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
 import { sessionTable } from '../../support/session-table.ts';
 import {
   BALLOT,

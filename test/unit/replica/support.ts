@@ -1,4 +1,4 @@
-/** Entries, logs and stores for the tests of the learner's store. */
+/** Entries, logs and stores for the tests of the learner's replica. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,13 +9,13 @@ import type { Entry } from '../../../shared/machine/entry.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import type { ChosenBatch, StoredEntry, StoreIdentity } from '../../../shared/replica/types.ts';
-import { openReplica, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import type { ChosenBatch, StoredEntry, ReplicaIdentity } from '../../../shared/replica/types.ts';
+import { openReplica, readReplica } from '../../../shared/replica/lmdb/open.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 
 export const BALLOT: Ballot = { round: 3, proposer: 2, incarnation: '00ff00ff00ff00ff', kind: CLASSIC };
-export const IDENTITY: StoreIdentity = { cluster: 'c1', learner: 'l1', disk: 'd1' };
+export const IDENTITY: ReplicaIdentity = { cluster: 'c1', learner: 'l1', disk: 'd1' };
 export const EVERYTHING = { slots: 1_000_000, bytes: 1e9 };
 
 export const clientOf = (n: number): string => n.toString(16).padStart(32, '0');
@@ -63,7 +63,7 @@ export function batchesOf(log: string, entries: readonly Entry[], size: () => nu
 
 /** Where the tests keep a store: on disk or in memory, with the same calls. */
 export interface Home {
-  open(options?: { identity?: StoreIdentity; cacheBytesMax?: number; saveSlots?: number }): Promise<Replica>;
+  open(options?: { identity?: ReplicaIdentity; cacheBytesMax?: number; saveSlots?: number }): Promise<Replica>;
   /** Rejects where `synodctl cluster restore` could not read the store. Only what is on disk can be read from outside. */
   readByOthers(): Promise<void>;
   remove(): Promise<void>;
@@ -76,7 +76,7 @@ export const HOMES: readonly { readonly name: string; readonly make: () => Promi
       const folder = await mkdtemp(join(tmpdir(), 'synod-store-'));
       return {
         open: (options) => openReplica({ folder, identity: IDENTITY, ...options }),
-        readByOthers: async () => (await readLearnerStore(folder)).close(),
+        readByOthers: async () => (await readReplica(folder)).close(),
         remove: () => rm(folder, { recursive: true }),
       };
     },
@@ -86,7 +86,7 @@ export const HOMES: readonly { readonly name: string; readonly make: () => Promi
     make: () => {
       const disk = new MemoryDisk();
       return Promise.resolve({
-        open: (options) => openMemoryStore(disk, { identity: IDENTITY, ...options }),
+        open: (options) => openMemoryReplica(disk, { identity: IDENTITY, ...options }),
         readByOthers: () => Promise.resolve(),
         remove: () => Promise.resolve(),
       });

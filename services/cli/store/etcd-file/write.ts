@@ -4,9 +4,9 @@ import { decodeText } from '../../../../shared/base/text.ts';
 import { nameOf } from '../../../../shared/client/store/keys.ts';
 import { firstRevisionAfter } from '../../../../shared/kv/first-revision.ts';
 import { BCRYPT_COST, bcryptCostOf } from '../../../../shared/kv/passwords.ts';
-import { ROOT } from '../../../../shared/kv/rights.ts';
+import { ROOT } from '../../../../shared/kv/users.ts';
 import type { Recorded } from '../../../../shared/kv/snapshot.ts';
-import { byBytes } from '../../../../shared/kv/users.ts';
+import { sortByBytes } from '../../../../shared/kv/users.ts';
 import { Role, User } from '../../../../shared/wire/gen-store/etcd/auth.ts';
 import { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { SnapshotLease } from '../../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
@@ -146,7 +146,7 @@ class State {
       // No password matches an empty hash.
       password: isLost ? new Uint8Array(0) : user.password,
       // etcd looks for a role by bisection.
-      roles: user.roles.toSorted(byBytes),
+      roles: sortByBytes(user.roles),
       options: { noPassword: user.options?.noPassword === true },
     });
     this.#sorters.users.add(nameOf(user.name), bytes.finish());

@@ -1,11 +1,10 @@
-import { createHash, createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { Cryptography } from '../secrets.ts';
 
 export const nodeCryptography: Cryptography = {
   randomBytes,
   newHash: () => createHash('sha256'),
-  sign: (key, data) => createHmac('sha256', key).update(data).digest(),
   scrypt: promisify(scrypt),
   // Few stores have users, so the library is loaded on demand. Like scrypt, it works in Node's thread pool.
   bcrypt: async (password, cost) => {

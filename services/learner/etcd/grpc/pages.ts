@@ -1,6 +1,5 @@
 /** What monitors of etcd ask for by HTTP. */
 import { messageOf } from '../../../../shared/base/errors.ts';
-import { readHead } from '../../../../shared/kv/head.ts';
 import type { Page } from '../../../../shared/rpc/exchange.ts';
 import type { Pages } from './gateway.ts';
 import { ETCD_VERSION } from '../maintenance.ts';
@@ -79,8 +78,8 @@ async function whyUnhealthy(node: StoreNode, check: HealthCheck, mayBeFull: bool
   try {
     if (check === 'linearizable') await node.barrier(callMs);
     if (check === 'serializable') await node.ready(callMs);
-    if (check !== 'alive') node.requireUnstopped();
-    return node.view(readHead).full > 0 && !mayBeFull ? 'ALARM NOSPACE' : '';
+    if (check !== 'alive') node.view(() => undefined);
+    return node.state.members.isFull && !mayBeFull ? 'ALARM NOSPACE' : '';
   } catch (error) {
     return messageOf(error);
   }

@@ -46,9 +46,9 @@ function* ofStore(store: ServedStore, status: StoreStatus, hasLeader: boolean): 
   const isLeader = hasLeader && status.leader() === store.identity.member;
   yield* gauge('etcd_server_is_leader', '1 at the member that Status names as the leader', Number(isLeader));
   yield* gauge('etcd_mvcc_db_total_size_in_bytes', 'dbSize, as in Status', dbSizeOf(known));
-  yield* gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'dbSizeInUse, as in Status', known.bytes);
-  yield* gauge('etcd_debugging_mvcc_current_revision', 'The revision of the store', known.revision);
-  yield* gauge('etcd_debugging_mvcc_compact_revision', 'The revision of the last compaction', known.compacted);
+  yield* gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'dbSizeInUse, as in Status', known.live.events.bytes);
+  yield* gauge('etcd_debugging_mvcc_current_revision', 'The revision of the store', known.head.revision);
+  yield* gauge('etcd_debugging_mvcc_compact_revision', 'The revision of the last compaction', known.head.compacted);
 }
 
 function* ofCalls(calls: CallCounts): Iterable<string> {

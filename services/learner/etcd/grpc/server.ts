@@ -14,7 +14,6 @@ import { isLoopback } from '../../../../shared/rpc/loopback.ts';
 import type { RunningServer, ServeOptions } from '../../../../shared/rpc/serve.ts';
 import type { Host } from '../../../../shared/host/host.ts';
 import { storeLog } from '../../../../shared/kv/log.ts';
-import { STORE_MACHINE } from '../../../../shared/kv/machine.ts';
 import { STORE_RIGHTS } from '../../../../shared/wire/store-rights.ts';
 import type { LearnerConfig } from '../../config.ts';
 import { gateway } from './gateway.ts';
@@ -23,7 +22,6 @@ import type { StoreStatus } from '../maintenance.ts';
 import { OwnMember } from '../own-member.ts';
 import { pagesOf } from './pages.ts';
 import { numberOf, storeIdOf } from '../../../../shared/host/store-ids.ts';
-import type { Semaphore } from '../semaphore.ts';
 import { ServedStore } from '../served-store.ts';
 import type { Renewing, ServedPorts, StoreSettings } from '../served-store.ts';
 import { withEtcdSeries } from './series.ts';
@@ -48,14 +46,13 @@ export interface VirtualTime {
 }
 
 /** What all stores of a learner share. */
-export interface SharedPorts extends StorePorts, ServedPorts {
-  /** See `ReadPorts`. */
-  readonly snapshots: Semaphore;
-}
+export type SharedPorts = StorePorts & ServedPorts;
 
 const NO_SPACE = {
   quota: 'a store has reached its quota, so the alarm NOSPACE is raised. Delete keys and compact, then switch it off',
   disk: "this learner's disk is nearly full, so the alarm NOSPACE is raised. Make room, then switch it off",
+  memory:
+    'the indexes of the stores have used up their memory at this learner, so the alarm NOSPACE is raised. Delete keys and compact, or raise --max-old-space-size; then switch it off',
 };
 
 export class StoreServer {
@@ -74,7 +71,7 @@ export class StoreServer {
   #stopCompacting = (): void => undefined;
 
   constructor(config: LearnerConfig, ports: SharedPorts, entry: StoreEntry) {
-    const { host, node, others, snapshots } = ports;
+    const { host, node, others } = ports;
     const log = storeLog(entry.number);
     this.#config = config;
     this.#ports = ports;
@@ -86,14 +83,13 @@ export class StoreServer {
       timing: host.timing,
       scheduler: host.scheduler,
       answers: host.memory.answers,
-      snapshots,
+      unixMs: Date.now,
       soon: (callback) => {
         setImmediate(callback);
       },
       others,
       recent: host.tracer.recent,
       hasVirtualTime: ports.virtualTime !== undefined,
-      version: () => ports.versionOf(STORE_MACHINE),
     });
     const usualId = (learner: number): bigint => numberOf(`${config.cluster} learner ${learner}`);
     this.#store = new ServedStore(
@@ -163,8 +159,8 @@ export class StoreServer {
   get #status(): StoreStatus {
     const { node, others } = this.#ports;
     return {
-      defragment: () => node.defragmenter.defragment(this.node.log, () => this.node.skipSlot()),
-      applied: () => node.store.progress(this.node.log)?.next ?? 0,
+      defragment: () => node.defragmenter.defragment(this.node.log),
+      applied: () => node.replica.progress(this.node.log)?.next ?? 0,
       leader: () => this.#own.leaderAmong([this.#config.id, ...others()]),
       answering: () => this.#own.idsOf([this.#config.id, ...others()]),
     };
@@ -222,7 +218,7 @@ export class StoreServer {
   /** Clients find the other members of a store by these addresses. To be called now and then. */
   async publish(): Promise<void> {
     const { node, url } = this;
-    if (url === undefined || this.#isPublishing || this.#ports.node.stopped.of(node.log) !== undefined) return;
+    if (url === undefined || this.#isPublishing || this.#ports.node.followed.stopOf(node.log) !== undefined) return;
     this.#isPublishing = true;
     try {
       await this.#own.publish(url);
@@ -236,12 +232,12 @@ export class StoreServer {
     }
   }
 
-  /** Nobody may see a revision that a deleted store had. Throws SynodError if the store cannot be read. */
+  /** Nobody may see a revision that a deleted store had. */
   get hasBegun(): boolean {
     const { from } = this.#entry;
     // Revisions never fall, so what is known here is enough. The default store is served also where it cannot be read,
     // and says why.
-    return from === DEFAULT_STORE.from || this.node.head.revision >= from;
+    return from === DEFAULT_STORE.from || (this.node.known?.head.revision ?? 0) >= from;
   }
 
   /** Raises the revision to the first one of this store. Throws SynodError when the cluster does not decide. */
@@ -267,8 +263,8 @@ export class StoreServer {
     if (number === DEFAULT_STORE.number) return true;
     const { node, others } = this.#ports;
     // A list that no learner has gets no newer limits, and the store must not fill up meanwhile.
-    if (node.stopped.of(STORES_LOG) !== undefined)
-      return this.node.head.bytes >= this.quotaBytes / 2 && node.missing.isLost(STORES_LOG, others());
+    if (node.followed.stopOf(STORES_LOG) !== undefined)
+      return this.node.state.live.events.bytes >= this.quotaBytes / 2 && node.missing.isLost(STORES_LOG, others());
     const now = await this.#entryNow();
     return now !== undefined && now.keepMs === keepMs && now.keepRevisions === keepRevisions;
   }
@@ -277,13 +273,13 @@ export class StoreServer {
   async #entryNow(): Promise<StoreEntry | undefined> {
     const { node, host } = this.#ports;
     await node.logs.of(STORES_LOG).barrier(host.timing.callMs);
-    return listedStores(node.store).get(this.node.log);
+    return listedStores(node.replica).get(this.node.log);
   }
 
   async #quotaNow(): Promise<number> {
     // While the log that says which stores there are is stopped here, the known quota holds.
     const isKnown =
-      this.#entry.number === DEFAULT_STORE.number || this.#ports.node.stopped.of(STORES_LOG) !== undefined;
+      this.#entry.number === DEFAULT_STORE.number || this.#ports.node.followed.stopOf(STORES_LOG) !== undefined;
     const now = isKnown ? undefined : await this.#entryNow();
     return (now ?? this.#entry).quota ?? this.#config['store.quota'];
   }

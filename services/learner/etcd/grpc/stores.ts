@@ -2,6 +2,7 @@
  * The stores that this learner serves: the one that every cluster has, and those that people created
  * (`shared/machine/stores.ts`), each at a port of its own.
  */
+import type { Outcome } from '../../../../shared/kv/apply.ts';
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../../shared/machine/machines.ts';
@@ -11,7 +12,6 @@ import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.t
 import type { Note } from '../../../../shared/paxos/notes.ts';
 import type { ListenUrl } from '../../../../shared/process/config/values.ts';
 import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
-import { membersOf } from '../../../../shared/kv/members.ts';
 import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../../config.ts';
 import type { Gauges } from '../../metrics.ts';
@@ -19,9 +19,7 @@ import { reused } from '../../reused.ts';
 import { presentClaims } from './claims.ts';
 import type { Claim } from './claims.ts';
 import { nodeCryptography } from './cryptography.ts';
-import { SNAPSHOTS_MAX } from '../reads.ts';
 import { Secrets } from '../secrets.ts';
-import { Semaphore } from '../semaphore.ts';
 import { nameOf } from '../own-member.ts';
 import { StoreServer } from './server.ts';
 import type { SharedPorts, StorePorts } from './server.ts';
@@ -57,18 +55,16 @@ export class Stores {
     const { state } = ports.host.memory;
     this.#ports = {
       ...ports,
-      snapshots: new Semaphore(SNAPSHOTS_MAX),
       secrets: new Secrets(nodeCryptography),
       // All that the learner has left of it.
       watchMemory: state.share('watches', state.max),
-      unixMs: Date.now,
       isBehindOthers: (log) => this.#isBehindOthers(log),
       renewing: ports.virtualTime?.renewing,
     };
     this.#default = new StoreServer(config, this.#ports, DEFAULT_STORE);
     this.#servers.set(this.#default.node.log, this.#default);
-    ports.node.store.listen((event) => {
-      if (event.kind === 'result') this.#servers.get(event.log)?.node.applied(event.slot);
+    ports.node.replica.listen((event) => {
+      if (event.kind === 'result') this.#servers.get(event.log)?.node.applied(event.slot, event.result as Outcome);
     });
   }
 
@@ -82,10 +78,10 @@ export class Stores {
     return [...this.#servers].map(([log, { entry, node, url = '' }]) => ({
       number: entry.number,
       name: entry.name,
-      bytes: node.known?.bytes,
+      bytes: node.known?.live.events.bytes,
       url,
       failure: this.#failed.get(log) ?? '',
-      isFull: (node.known?.full ?? 0) > 0,
+      isFull: node.known?.members.isFull === true,
     }));
   }
 
@@ -93,10 +89,10 @@ export class Stores {
     const sum = (of: (server: StoreServer) => number): number =>
       [...this.#servers.values()].reduce((total, server) => total + of(server), 0);
     return {
-      kv_revision: () => sum(({ node }) => node.known?.revision ?? 0),
-      kv_bytes: () => this.#fullest()?.node.known?.bytes ?? 0,
+      kv_revision: () => sum(({ node }) => node.known?.head.revision ?? 0),
+      kv_bytes: () => this.#fullest()?.node.known?.live.events.bytes ?? 0,
       kv_bytes_max: () => this.#fullest()?.quotaBytes ?? 0,
-      kv_full: () => sum(({ node }) => Number((node.known?.full ?? 0) > 0)),
+      kv_full: () => sum(({ node }) => Number(node.known?.members.isFull === true)),
       kv_watches: () => sum(({ node }) => node.watches.length),
       kv_watches_behind: () => sum(({ node }) => node.watches.behind),
     };
@@ -162,16 +158,16 @@ export class Stores {
    * is known yet.
    */
   async #update(listen: Listen | undefined, mayPropose = true): Promise<void> {
-    const { store, stopped } = this.#ports.node;
-    const slots = store.progress(STORES_LOG)?.next ?? 0;
+    const { replica, followed } = this.#ports.node;
+    const slots = replica.progress(STORES_LOG)?.next ?? 0;
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
     this.#isUpdating = true;
     try {
       // While the log that says which stores there are is stopped here, the known ones go on: after a start, only the
       // default one. Its healthy rows are not used, because the port of one may belong to another store by now.
-      const isKnown = stopped.of(STORES_LOG) === undefined;
+      const isKnown = followed.stopOf(STORES_LOG) === undefined;
       const list: Omit<StoresList, 'changes'> = isKnown
-        ? (decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList)
+        ? (decodeJson(replica.ask(STORES_LOG, encodeJson({}))) as StoresList)
         : { stores: [...this.#servers.values()].map(({ entry }) => entry), last: 0 };
       const wanted = new Map([DEFAULT_STORE, ...list.stores].map((entry) => [storeLog(entry.number), entry]));
       const ends = [...this.#servers].map(async ([log, server]) => {
@@ -203,7 +199,9 @@ export class Stores {
     const { node, others } = this.#ports;
     const [known] = node.machine.status([log]);
     const isBehind = node.missing.has(log) || (known !== undefined && known.applied <= known.head);
-    return isBehind && others().length > 0 && !node.stopped.has(log) && !node.missing.isLost(log, others());
+    return (
+      isBehind && others().length > 0 && node.followed.stopOf(log) === undefined && !node.missing.isLost(log, others())
+    );
   }
 
   #add(entry: StoreEntry): StoreServer {
@@ -288,10 +286,10 @@ export class Stores {
   }
 
   #readClaims(all: ReadonlyMap<string, StoreEntry>): Claim[] {
-    const { store, stopped } = this.#ports.node;
+    const { replica } = this.#ports.node;
     const own = nameOf(this.#config.id);
     return [...all].flatMap(([log, entry]) => {
-      const members = stopped.of(log) === undefined ? store.view(log, membersOf) : [];
+      const members = replica.store(log)?.members.all ?? [];
       return members
         .filter(({ name }) => name !== own)
         .map(({ name, clientURLs }) => ({ entry, learner: name, urls: clientURLs }));
@@ -306,7 +304,7 @@ export class Stores {
     const { node } = this.#ports;
     // A store with a higher number is one that this learner has not heard of yet.
     const isDeleted = (log: string): boolean => !wanted.has(log) && (storeNumber(log) ?? Infinity) <= last;
-    const deleted = [...new Set([...node.store.names(), ...node.missing.all()])].filter(isDeleted);
+    const deleted = [...new Set([...node.replica.names(), ...node.missing.all()])].filter(isDeleted);
     if (deleted.length === 0) this.#unended.clear();
     else if (!this.#isEnding) void this.#end(deleted);
     return deleted.length === 0;
@@ -336,7 +334,7 @@ export class Stores {
 
   #fullest(): StoreServer | undefined {
     const known = [...this.#servers.values()].filter(({ node }) => node.known !== undefined);
-    const part = ({ node, quotaBytes }: StoreServer): number => (node.known?.bytes ?? 0) / quotaBytes;
+    const part = ({ node, quotaBytes }: StoreServer): number => (node.known?.live.events.bytes ?? 0) / quotaBytes;
     return known.reduce<StoreServer | undefined>(
       (most, each) => (most === undefined || part(each) > part(most) ? each : most),
       undefined,

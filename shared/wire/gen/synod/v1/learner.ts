@@ -95,6 +95,8 @@ export interface Learned {
   held: number;
   /** The first slot that can be read there. */
   first: number;
+  /** The learner whose state this is a copy of, until other learners have confirmed it; otherwise 0 (R11). */
+  source: number;
 }
 
 export interface CatchUpHeader {
@@ -566,7 +568,7 @@ export const Digest: MessageFns<Digest> = {
 };
 
 function createBaseLearned(): Learned {
-  return { log: "", watermark: 0, held: 0, first: 0 };
+  return { log: "", watermark: 0, held: 0, first: 0, source: 0 };
 }
 
 export const Learned: MessageFns<Learned> = {
@@ -582,6 +584,9 @@ export const Learned: MessageFns<Learned> = {
     }
     if (message.first !== 0) {
       writer.uint32(32).uint64(message.first);
+    }
+    if (message.source !== 0) {
+      writer.uint32(40).uint32(message.source);
     }
     return writer;
   },
@@ -629,6 +634,14 @@ export const Learned: MessageFns<Learned> = {
             }
 
             message.first = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.source = reader.uint32();
             continue;
           }
         }

@@ -27,6 +27,11 @@ export const EntryKind = {
    * of the log get it as OPEN_SESSION.
    */
   ENTRY_KIND_OPEN_MACHINE_SESSION: 5,
+  /**
+   * ENTRY_KIND_OPEN_SESSION_V3 - The same in any log. From the first one on, learners also store a digest after every 4 MiB of entries (R11). Readers of the log
+   * get it as OPEN_SESSION.
+   */
+  ENTRY_KIND_OPEN_SESSION_V3: 6,
 } as const;
 
 export type EntryKind = typeof EntryKind[keyof typeof EntryKind];
@@ -38,6 +43,7 @@ export namespace EntryKind {
   export type ENTRY_KIND_COMMAND = typeof EntryKind.ENTRY_KIND_COMMAND;
   export type ENTRY_KIND_DECREE = typeof EntryKind.ENTRY_KIND_DECREE;
   export type ENTRY_KIND_OPEN_MACHINE_SESSION = typeof EntryKind.ENTRY_KIND_OPEN_MACHINE_SESSION;
+  export type ENTRY_KIND_OPEN_SESSION_V3 = typeof EntryKind.ENTRY_KIND_OPEN_SESSION_V3;
 }
 
 /** Values of consecutive slots. Acceptors store and forward exactly this encoding. */

@@ -8,8 +8,8 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
   AlarmRequest,
-  AlarmResponse,
   AuthDisableRequest,
+  AuthEnableRequest,
   AuthRoleAddRequest,
   AuthRoleDeleteRequest,
   AuthRoleGrantPermissionRequest,
@@ -20,33 +20,24 @@ import {
   AuthUserGrantRoleRequest,
   AuthUserRevokeRoleRequest,
   CompactionRequest,
-  DeleteRangeRequest,
-  DeleteRangeResponse,
   LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseKeepAliveRequest,
-  LeaseKeepAliveResponse,
   LeaseRevokeRequest,
   Member,
   MemberPromoteRequest,
   MemberRemoveRequest,
   MemberUpdateRequest,
-  PutRequest,
-  PutResponse,
-  TxnRequest,
-  TxnResponse,
 } from "../../../etcd/rpc.ts";
-import { InstallRequest, InstallResponse } from "./install.ts";
+import { InstallRequest } from "./install.ts";
 
 export const protobufPackage = "synod.store.v1";
 
 export const protobufFileName = "synod/store/v1/store.proto";
 
-/** The commands of a store, as its log keeps them. Their meaning never changes; something new gets a higher `version`. */
+/** The commands of a store, as its log holds them. Their meaning never changes; anything new gets a higher `version`. */
 
-/** What one learner gathered. Each request succeeds or fails by itself. */
+/** The requests that one learner gathered. Each succeeds or fails by itself. */
 export interface Command {
-  /** A learner that does not know this version stops the log. */
+  /** 10 or more. A learner that does not know this version stops the log. */
   version: number;
   /** Moves the clock of leases by `elapsed_ms`, if it still shows `clock`. */
   clock: bigint;
@@ -54,44 +45,38 @@ export interface Command {
   /** The greatest round of a ballot that the learner has seen in this log. */
   round: bigint;
   requests: Request[];
-  /** Counts from version 3 on. Without one, no request is put off. */
-  budget:
-    | Budget
-    | undefined;
-  /** A deletion of more keys leaves a mark (shared/kv/marks.ts). Counts from version 9 on. Default 1,000. */
-  markAbove?: number | undefined;
-}
-
-/**
- * Limits the work of a command, in the units of shared/kv/work.ts. A request that needs more changes nothing, and fails with
- * `too many requests`.
- */
-export interface Budget {
-  /** What the requests of each caller may do together, beyond what each brings along. */
-  spare: number;
-  /** For each request, a number that stands for its caller in this command; 0 if it is missing. */
-  callers: number[];
-  /** The requests were put off before. They bring nothing along, and the first is carried out whatever it needs. */
-  costly: boolean;
+  /** The time of day at the learner that proposed the command, in milliseconds since 1970. Events record it. */
+  unixMs: bigint;
+  /**
+   * Before the requests, a sweep looks at up to this many events that a compaction has passed, and removes what they replaced. It
+   * also removes as many rows of a state that an install has replaced.
+   */
+  sweep: number;
 }
 
 export interface Request {
-  /** Who asks, and the revision of the rights by which that was found out; empty while the store has no users. */
+  /** The caller, and the revision of users and roles at which the learner identified it. Both are empty while login is off. */
   user: string;
   authRevision: bigint;
-  /** Stands for the token with which the user asked: the request is refused if that has ended. Counts from version 3 on. */
-  login?: Uint8Array | undefined;
+  /** The revision of users and roles at which the caller logged in. The request is refused if that login has ended since. */
+  loginRevision?: bigint | undefined;
   request:
-    | { $case: "put"; value: PutRequest }
-    | { $case: "deleteRange"; value: DeleteRangeRequest }
-    | { $case: "txn"; value: TxnRequest }
+    | //
+    /**
+     * A PutRequest, DeleteRangeRequest or TxnRequest as the client sent it. Each is decoded by itself, as it was when it was checked:
+     * within this message, bytes that followed a premature end could be taken for other fields.
+     */
+    { $case: "put"; value: Uint8Array }
+    | { $case: "deleteRange"; value: Uint8Array }
+    | { $case: "txn"; value: Uint8Array }
     | { $case: "compaction"; value: CompactionRequest }
     | { $case: "leaseGrant"; value: LeaseGrantRequest }
     | { $case: "leaseRevoke"; value: LeaseRevokeRequest }
-    | { $case: "leaseKeepAlive"; value: LeaseKeepAliveRequest }
+    | //
+    /** Renews leases: eight bytes for each id, the highest byte first. */
+    { $case: "renew"; value: Uint8Array }
     | { $case: "alarm"; value: AlarmRequest }
-    | { $case: "sweep"; value: Sweep }
-    | { $case: "authEnable"; value: EnableAuth }
+    | { $case: "authEnable"; value: AuthEnableRequest }
     | { $case: "authDisable"; value: AuthDisableRequest }
     | { $case: "userAdd"; value: AuthUserAddRequest }
     | { $case: "userDelete"; value: AuthUserDeleteRequest }
@@ -107,83 +92,39 @@ export interface Request {
     { $case: "publish"; value: Member }
     | { $case: "memberRemove"; value: MemberRemoveRequest }
     | //
-    /** A learner found the store to be full; the id is its own. */
+    /** A learner raises the alarm NOSPACE under its own member id. */
     { $case: "noSpace"; value: bigint }
     | //
-    /** The first revision of a store that comes after a deleted one. Without effect once the store has reached it. */
+    /** The first revision of a store that follows a deleted one. It has no effect once the store has reached that revision. */
     { $case: "begin"; value: bigint }
     | //
-    /** These need version 4. The id of a new member is drawn by the learner that was asked. */
+    /** The learner that was asked has drawn the id of the new member. */
     { $case: "memberAdd"; value: Member }
     | //
-    /** A learner takes over a member that was added: it gives it its name and its client URLs. */
+    /** A learner takes over a member that was added, and gives it its name and its client URLs. */
     { $case: "memberStart"; value: Member }
     | { $case: "memberUpdate"; value: MemberUpdateRequest }
     | { $case: "memberPromote"; value: MemberPromoteRequest }
     | //
-    /** Needs version 9. */
-    { $case: "install"; value: Install }
-    | //
-    /** The member that clients are to take for the leader. Needs version 9. */
+    /** The member that clients are to take for the leader. */
     { $case: "moveLeader"; value: bigint }
     | //
-    /** Renews leases: eight bytes for each id, the highest first. Refused while users must log in. Needs version 9. */
-    { $case: "renew"; value: Uint8Array }
+    /** A step of an install. The learner that was asked has checked the caller. */
+    { $case: "install"; value: InstallRequest }
+    | //
+    /** The store of a restored cluster keeps its state, and continues far above its last revision. */
+    { $case: "skipRevisions"; value: SkipRevisions }
+    | //
+    /** `user` has shown its password, and gets a token. This is the token's SHA-256; the log never holds the token itself. */
+    { $case: "login"; value: Uint8Array }
     | undefined;
 }
 
-/** Removes what the last compaction made superfluous, up to so many events. While marks are not settled, it settles some keys instead. */
-export interface Sweep {
-  events: number;
-}
-
-/** A step of an install. The learner that was asked has checked who asks. */
-export interface Install {
-  /** Without one, the store keeps its state, and only goes on at a higher revision: for a cluster that is restored. */
-  request:
-    | InstallRequest
-    | undefined;
-  /** For the last step: the time, in milliseconds since 1970, and the new key that signs tokens. */
-  unixMs: bigint;
-  tokenKey: Uint8Array;
-}
-
-export interface EnableAuth {
-  /** Signs the tokens of users; drawn by the learner that was asked. */
-  tokenKey: Uint8Array;
-}
-
-/** How the requests of a command ended, in their order. Kept in memory alone, at the learner that proposed it. */
-export interface Outcome {
-  results: Result[];
-  /** What the clock shows now, if this command moved it. */
-  clock: bigint;
-}
-
-export interface Result {
-  /** The name of an error in shared/kv/errors.ts; empty if it succeeded. */
-  error: string;
-  /** The revision of the store after the request. */
-  revision: bigint;
-  response:
-    | { $case: "put"; value: PutResponse }
-    | { $case: "deleteRange"; value: DeleteRangeResponse }
-    | { $case: "txn"; value: TxnResponse }
-    | { $case: "leaseGrant"; value: LeaseGrantResponse }
-    | { $case: "leaseKeepAlive"; value: LeaseKeepAliveResponse }
-    | { $case: "alarm"; value: AlarmResponse }
-    | { $case: "install"; value: InstallResponse }
-    | { $case: "renew"; value: Renewed }
-    | undefined;
-}
-
-export interface Renewed {
-  /** For each id, the seconds that its lease lives again, 0 if there is none: eight bytes, the highest first. */
-  ttls: Uint8Array;
+export interface SkipRevisions {
 }
 
 function createBaseCommand(): Command {
-  return { version: 0, clock: 0n, elapsedMs: 0n, round: 0n, requests: [], budget: undefined, markAbove: undefined };
+  return { version: 0, clock: 0n, elapsedMs: 0n, round: 0n, requests: [], unixMs: 0n, sweep: 0 };
 }
 
 export const Command: MessageFns<Command> = {
@@ -212,11 +153,14 @@ export const Command: MessageFns<Command> = {
     for (const v of message.requests) {
       Request.encode(v!, writer.uint32(42).fork()).join();
     }
-    if (message.budget !== undefined) {
-      Budget.encode(message.budget, writer.uint32(50).fork()).join();
+    if (message.unixMs !== 0n) {
+      if (BigInt.asUintN(64, message.unixMs) !== message.unixMs) {
+        throw new globalThis.Error("value provided for field message.unixMs of type uint64 too large");
+      }
+      writer.uint32(64).uint64(message.unixMs);
     }
-    if (message.markAbove !== undefined) {
-      writer.uint32(56).uint32(message.markAbove);
+    if (message.sweep !== 0) {
+      writer.uint32(72).uint32(message.sweep);
     }
     return writer;
   },
@@ -274,20 +218,20 @@ export const Command: MessageFns<Command> = {
             message.requests.push(Request.decode(reader, reader.uint32()));
             continue;
           }
-          case 6: {
-            if (tag !== 50) {
+          case 8: {
+            if (tag !== 64) {
               break;
             }
 
-            message.budget = Budget.decode(reader, reader.uint32());
+            message.unixMs = reader.uint64() as bigint;
             continue;
           }
-          case 7: {
-            if (tag !== 56) {
+          case 9: {
+            if (tag !== 72) {
               break;
             }
 
-            message.markAbove = reader.uint32();
+            message.sweep = reader.uint32();
             continue;
           }
         }
@@ -309,8 +253,8 @@ export const Command: MessageFns<Command> = {
       elapsedMs: isSet(object.elapsed_ms) ? BigInt(object.elapsed_ms) : 0n,
       round: isSet(object.round) ? BigInt(object.round) : 0n,
       requests: globalThis.Array.isArray(object?.requests) ? object.requests.map((e: any) => Request.fromJSON(e)) : [],
-      budget: isSet(object.budget) ? Budget.fromJSON(object.budget) : undefined,
-      markAbove: isSet(object.mark_above) ? globalThis.Number(object.mark_above) : undefined,
+      unixMs: isSet(object.unix_ms) ? BigInt(object.unix_ms) : 0n,
+      sweep: isSet(object.sweep) ? globalThis.Number(object.sweep) : 0,
     };
   },
 
@@ -331,11 +275,11 @@ export const Command: MessageFns<Command> = {
     if (message.requests?.length) {
       obj.requests = message.requests.map((e) => Request.toJSON(e));
     }
-    if (message.budget !== undefined) {
-      obj.budget = Budget.toJSON(message.budget);
+    if (message.unixMs !== 0n) {
+      obj.unix_ms = message.unixMs.toString();
     }
-    if (message.markAbove !== undefined) {
-      obj.mark_above = Math.round(message.markAbove);
+    if (message.sweep !== 0) {
+      obj.sweep = Math.round(message.sweep);
     }
     return obj;
   },
@@ -350,131 +294,14 @@ export const Command: MessageFns<Command> = {
     message.elapsedMs = (object.elapsedMs !== undefined && object.elapsedMs !== null) ? BigInt(object.elapsedMs) : 0n;
     message.round = (object.round !== undefined && object.round !== null) ? BigInt(object.round) : 0n;
     message.requests = object.requests?.map((e) => Request.fromPartial(e)) || [];
-    message.budget = (object.budget !== undefined && object.budget !== null)
-      ? Budget.fromPartial(object.budget)
-      : undefined;
-    message.markAbove = object.markAbove ?? undefined;
-    return message;
-  },
-};
-
-function createBaseBudget(): Budget {
-  return { spare: 0, callers: [], costly: false };
-}
-
-export const Budget: MessageFns<Budget> = {
-  encode(message: Budget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.spare !== 0) {
-      writer.uint32(8).uint32(message.spare);
-    }
-    if (message.callers.length !== 0) {
-      writer.uint32(18).fork();
-      for (const v of message.callers) {
-        writer.uint32(v);
-      }
-      writer.join();
-    }
-    if (message.costly !== false) {
-      writer.uint32(24).bool(message.costly);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): Budget {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseBudget();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 8) {
-              break;
-            }
-
-            message.spare = reader.uint32();
-            continue;
-          }
-          case 2: {
-            if (tag === 16) {
-              message.callers.push(reader.uint32());
-
-              continue;
-            }
-
-            if (tag === 18) {
-              const end2 = reader.uint32() + reader.pos;
-              while (reader.pos < end2) {
-                message.callers.push(reader.uint32());
-              }
-
-              continue;
-            }
-
-            break;
-          }
-          case 3: {
-            if (tag !== 24) {
-              break;
-            }
-
-            message.costly = reader.bool();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-
-  fromJSON(object: any): Budget {
-    return {
-      spare: isSet(object.spare) ? globalThis.Number(object.spare) : 0,
-      callers: globalThis.Array.isArray(object?.callers) ? object.callers.map((e: any) => globalThis.Number(e)) : [],
-      costly: isSet(object.costly) ? globalThis.Boolean(object.costly) : false,
-    };
-  },
-
-  toJSON(message: Budget): unknown {
-    const obj: any = {};
-    if (message.spare !== 0) {
-      obj.spare = Math.round(message.spare);
-    }
-    if (message.callers?.length) {
-      obj.callers = message.callers.map((e) => Math.round(e));
-    }
-    if (message.costly !== false) {
-      obj.costly = message.costly;
-    }
-    return obj;
-  },
-
-  create<I extends Exact<DeepPartial<Budget>, I>>(base?: I): Budget {
-    return Budget.fromPartial(base ?? ({} as any));
-  },
-  fromPartial<I extends Exact<DeepPartial<Budget>, I>>(object: I): Budget {
-    const message = createBaseBudget();
-    message.spare = object.spare ?? 0;
-    message.callers = object.callers?.map((e) => e) || [];
-    message.costly = object.costly ?? false;
+    message.unixMs = (object.unixMs !== undefined && object.unixMs !== null) ? BigInt(object.unixMs) : 0n;
+    message.sweep = object.sweep ?? 0;
     return message;
   },
 };
 
 function createBaseRequest(): Request {
-  return { user: "", authRevision: 0n, login: undefined, request: undefined };
+  return { user: "", authRevision: 0n, loginRevision: undefined, request: undefined };
 }
 
 export const Request: MessageFns<Request> = {
@@ -488,18 +315,21 @@ export const Request: MessageFns<Request> = {
       }
       writer.uint32(16).uint64(message.authRevision);
     }
-    if (message.login !== undefined) {
-      writer.uint32(218).bytes(message.login);
+    if (message.loginRevision !== undefined) {
+      if (BigInt.asUintN(64, message.loginRevision) !== message.loginRevision) {
+        throw new globalThis.Error("value provided for field message.loginRevision of type uint64 too large");
+      }
+      writer.uint32(216).uint64(message.loginRevision);
     }
     switch (message.request?.$case) {
       case "put":
-        PutRequest.encode(message.request.value, writer.uint32(26).fork()).join();
+        writer.uint32(26).bytes(message.request.value);
         break;
       case "deleteRange":
-        DeleteRangeRequest.encode(message.request.value, writer.uint32(34).fork()).join();
+        writer.uint32(34).bytes(message.request.value);
         break;
       case "txn":
-        TxnRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        writer.uint32(42).bytes(message.request.value);
         break;
       case "compaction":
         CompactionRequest.encode(message.request.value, writer.uint32(50).fork()).join();
@@ -510,17 +340,14 @@ export const Request: MessageFns<Request> = {
       case "leaseRevoke":
         LeaseRevokeRequest.encode(message.request.value, writer.uint32(66).fork()).join();
         break;
-      case "leaseKeepAlive":
-        LeaseKeepAliveRequest.encode(message.request.value, writer.uint32(74).fork()).join();
+      case "renew":
+        writer.uint32(74).bytes(message.request.value);
         break;
       case "alarm":
         AlarmRequest.encode(message.request.value, writer.uint32(82).fork()).join();
         break;
-      case "sweep":
-        Sweep.encode(message.request.value, writer.uint32(90).fork()).join();
-        break;
       case "authEnable":
-        EnableAuth.encode(message.request.value, writer.uint32(98).fork()).join();
+        AuthEnableRequest.encode(message.request.value, writer.uint32(98).fork()).join();
         break;
       case "authDisable":
         AuthDisableRequest.encode(message.request.value, writer.uint32(106).fork()).join();
@@ -582,17 +409,20 @@ export const Request: MessageFns<Request> = {
       case "memberPromote":
         MemberPromoteRequest.encode(message.request.value, writer.uint32(250).fork()).join();
         break;
-      case "install":
-        Install.encode(message.request.value, writer.uint32(322).fork()).join();
-        break;
       case "moveLeader":
         if (BigInt.asUintN(64, message.request.value) !== message.request.value) {
           throw new globalThis.Error("value provided for field message.request.value of type uint64 too large");
         }
-        writer.uint32(400).uint64(message.request.value);
+        writer.uint32(256).uint64(message.request.value);
         break;
-      case "renew":
-        writer.uint32(330).bytes(message.request.value);
+      case "install":
+        InstallRequest.encode(message.request.value, writer.uint32(266).fork()).join();
+        break;
+      case "skipRevisions":
+        SkipRevisions.encode(message.request.value, writer.uint32(274).fork()).join();
+        break;
+      case "login":
+        writer.uint32(282).bytes(message.request.value);
         break;
     }
     return writer;
@@ -628,11 +458,11 @@ export const Request: MessageFns<Request> = {
             continue;
           }
           case 27: {
-            if (tag !== 218) {
+            if (tag !== 216) {
               break;
             }
 
-            message.login = reader.bytes();
+            message.loginRevision = reader.uint64() as bigint;
             continue;
           }
           case 3: {
@@ -640,7 +470,7 @@ export const Request: MessageFns<Request> = {
               break;
             }
 
-            message.request = { $case: "put", value: PutRequest.decode(reader, reader.uint32()) };
+            message.request = { $case: "put", value: reader.bytes() };
             continue;
           }
           case 4: {
@@ -648,7 +478,7 @@ export const Request: MessageFns<Request> = {
               break;
             }
 
-            message.request = { $case: "deleteRange", value: DeleteRangeRequest.decode(reader, reader.uint32()) };
+            message.request = { $case: "deleteRange", value: reader.bytes() };
             continue;
           }
           case 5: {
@@ -656,7 +486,7 @@ export const Request: MessageFns<Request> = {
               break;
             }
 
-            message.request = { $case: "txn", value: TxnRequest.decode(reader, reader.uint32()) };
+            message.request = { $case: "txn", value: reader.bytes() };
             continue;
           }
           case 6: {
@@ -688,7 +518,7 @@ export const Request: MessageFns<Request> = {
               break;
             }
 
-            message.request = { $case: "leaseKeepAlive", value: LeaseKeepAliveRequest.decode(reader, reader.uint32()) };
+            message.request = { $case: "renew", value: reader.bytes() };
             continue;
           }
           case 10: {
@@ -699,20 +529,12 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "alarm", value: AlarmRequest.decode(reader, reader.uint32()) };
             continue;
           }
-          case 11: {
-            if (tag !== 90) {
-              break;
-            }
-
-            message.request = { $case: "sweep", value: Sweep.decode(reader, reader.uint32()) };
-            continue;
-          }
           case 12: {
             if (tag !== 98) {
               break;
             }
 
-            message.request = { $case: "authEnable", value: EnableAuth.decode(reader, reader.uint32()) };
+            message.request = { $case: "authEnable", value: AuthEnableRequest.decode(reader, reader.uint32()) };
             continue;
           }
           case 13: {
@@ -874,28 +696,36 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "memberPromote", value: MemberPromoteRequest.decode(reader, reader.uint32()) };
             continue;
           }
-          case 40: {
-            if (tag !== 322) {
-              break;
-            }
-
-            message.request = { $case: "install", value: Install.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 50: {
-            if (tag !== 400) {
+          case 32: {
+            if (tag !== 256) {
               break;
             }
 
             message.request = { $case: "moveLeader", value: reader.uint64() as bigint };
             continue;
           }
-          case 41: {
-            if (tag !== 330) {
+          case 33: {
+            if (tag !== 266) {
               break;
             }
 
-            message.request = { $case: "renew", value: reader.bytes() };
+            message.request = { $case: "install", value: InstallRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 34: {
+            if (tag !== 274) {
+              break;
+            }
+
+            message.request = { $case: "skipRevisions", value: SkipRevisions.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.request = { $case: "login", value: reader.bytes() };
             continue;
           }
         }
@@ -914,27 +744,25 @@ export const Request: MessageFns<Request> = {
     return {
       user: isSet(object.user) ? globalThis.String(object.user) : "",
       authRevision: isSet(object.auth_revision) ? BigInt(object.auth_revision) : 0n,
-      login: isSet(object.login) ? bytesFromBase64(object.login) : undefined,
+      loginRevision: isSet(object.login_revision) ? BigInt(object.login_revision) : undefined,
       request: isSet(object.put)
-        ? { $case: "put", value: PutRequest.fromJSON(object.put) }
+        ? { $case: "put", value: bytesFromBase64(object.put) }
         : isSet(object.delete_range)
-        ? { $case: "deleteRange", value: DeleteRangeRequest.fromJSON(object.delete_range) }
+        ? { $case: "deleteRange", value: bytesFromBase64(object.delete_range) }
         : isSet(object.txn)
-        ? { $case: "txn", value: TxnRequest.fromJSON(object.txn) }
+        ? { $case: "txn", value: bytesFromBase64(object.txn) }
         : isSet(object.compaction)
         ? { $case: "compaction", value: CompactionRequest.fromJSON(object.compaction) }
         : isSet(object.lease_grant)
         ? { $case: "leaseGrant", value: LeaseGrantRequest.fromJSON(object.lease_grant) }
         : isSet(object.lease_revoke)
         ? { $case: "leaseRevoke", value: LeaseRevokeRequest.fromJSON(object.lease_revoke) }
-        : isSet(object.lease_keep_alive)
-        ? { $case: "leaseKeepAlive", value: LeaseKeepAliveRequest.fromJSON(object.lease_keep_alive) }
+        : isSet(object.renew)
+        ? { $case: "renew", value: bytesFromBase64(object.renew) }
         : isSet(object.alarm)
         ? { $case: "alarm", value: AlarmRequest.fromJSON(object.alarm) }
-        : isSet(object.sweep)
-        ? { $case: "sweep", value: Sweep.fromJSON(object.sweep) }
         : isSet(object.auth_enable)
-        ? { $case: "authEnable", value: EnableAuth.fromJSON(object.auth_enable) }
+        ? { $case: "authEnable", value: AuthEnableRequest.fromJSON(object.auth_enable) }
         : isSet(object.auth_disable)
         ? { $case: "authDisable", value: AuthDisableRequest.fromJSON(object.auth_disable) }
         : isSet(object.user_add)
@@ -974,12 +802,14 @@ export const Request: MessageFns<Request> = {
         ? { $case: "memberUpdate", value: MemberUpdateRequest.fromJSON(object.member_update) }
         : isSet(object.member_promote)
         ? { $case: "memberPromote", value: MemberPromoteRequest.fromJSON(object.member_promote) }
-        : isSet(object.install)
-        ? { $case: "install", value: Install.fromJSON(object.install) }
         : isSet(object.move_leader)
         ? { $case: "moveLeader", value: BigInt(object.move_leader) }
-        : isSet(object.renew)
-        ? { $case: "renew", value: bytesFromBase64(object.renew) }
+        : isSet(object.install)
+        ? { $case: "install", value: InstallRequest.fromJSON(object.install) }
+        : isSet(object.skip_revisions)
+        ? { $case: "skipRevisions", value: SkipRevisions.fromJSON(object.skip_revisions) }
+        : isSet(object.login)
+        ? { $case: "login", value: bytesFromBase64(object.login) }
         : undefined,
     };
   },
@@ -992,29 +822,27 @@ export const Request: MessageFns<Request> = {
     if (message.authRevision !== 0n) {
       obj.auth_revision = message.authRevision.toString();
     }
-    if (message.login !== undefined) {
-      obj.login = base64FromBytes(message.login);
+    if (message.loginRevision !== undefined) {
+      obj.login_revision = message.loginRevision.toString();
     }
     if (message.request?.$case === "put") {
-      obj.put = PutRequest.toJSON(message.request.value);
+      obj.put = base64FromBytes(message.request.value);
     } else if (message.request?.$case === "deleteRange") {
-      obj.delete_range = DeleteRangeRequest.toJSON(message.request.value);
+      obj.delete_range = base64FromBytes(message.request.value);
     } else if (message.request?.$case === "txn") {
-      obj.txn = TxnRequest.toJSON(message.request.value);
+      obj.txn = base64FromBytes(message.request.value);
     } else if (message.request?.$case === "compaction") {
       obj.compaction = CompactionRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "leaseGrant") {
       obj.lease_grant = LeaseGrantRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "leaseRevoke") {
       obj.lease_revoke = LeaseRevokeRequest.toJSON(message.request.value);
-    } else if (message.request?.$case === "leaseKeepAlive") {
-      obj.lease_keep_alive = LeaseKeepAliveRequest.toJSON(message.request.value);
+    } else if (message.request?.$case === "renew") {
+      obj.renew = base64FromBytes(message.request.value);
     } else if (message.request?.$case === "alarm") {
       obj.alarm = AlarmRequest.toJSON(message.request.value);
-    } else if (message.request?.$case === "sweep") {
-      obj.sweep = Sweep.toJSON(message.request.value);
     } else if (message.request?.$case === "authEnable") {
-      obj.auth_enable = EnableAuth.toJSON(message.request.value);
+      obj.auth_enable = AuthEnableRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "authDisable") {
       obj.auth_disable = AuthDisableRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "userAdd") {
@@ -1051,12 +879,14 @@ export const Request: MessageFns<Request> = {
       obj.member_update = MemberUpdateRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "memberPromote") {
       obj.member_promote = MemberPromoteRequest.toJSON(message.request.value);
-    } else if (message.request?.$case === "install") {
-      obj.install = Install.toJSON(message.request.value);
     } else if (message.request?.$case === "moveLeader") {
       obj.move_leader = message.request.value.toString();
-    } else if (message.request?.$case === "renew") {
-      obj.renew = base64FromBytes(message.request.value);
+    } else if (message.request?.$case === "install") {
+      obj.install = InstallRequest.toJSON(message.request.value);
+    } else if (message.request?.$case === "skipRevisions") {
+      obj.skip_revisions = SkipRevisions.toJSON(message.request.value);
+    } else if (message.request?.$case === "login") {
+      obj.login = base64FromBytes(message.request.value);
     }
     return obj;
   },
@@ -1070,23 +900,25 @@ export const Request: MessageFns<Request> = {
     message.authRevision = (object.authRevision !== undefined && object.authRevision !== null)
       ? BigInt(object.authRevision)
       : 0n;
-    message.login = object.login ?? undefined;
+    message.loginRevision = (object.loginRevision !== undefined && object.loginRevision !== null)
+      ? BigInt(object.loginRevision)
+      : undefined;
     switch (object.request?.$case) {
       case "put": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "put", value: PutRequest.fromPartial(object.request.value) };
+          message.request = { $case: "put", value: object.request.value };
         }
         break;
       }
       case "deleteRange": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "deleteRange", value: DeleteRangeRequest.fromPartial(object.request.value) };
+          message.request = { $case: "deleteRange", value: object.request.value };
         }
         break;
       }
       case "txn": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "txn", value: TxnRequest.fromPartial(object.request.value) };
+          message.request = { $case: "txn", value: object.request.value };
         }
         break;
       }
@@ -1108,9 +940,9 @@ export const Request: MessageFns<Request> = {
         }
         break;
       }
-      case "leaseKeepAlive": {
+      case "renew": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "leaseKeepAlive", value: LeaseKeepAliveRequest.fromPartial(object.request.value) };
+          message.request = { $case: "renew", value: object.request.value };
         }
         break;
       }
@@ -1120,15 +952,9 @@ export const Request: MessageFns<Request> = {
         }
         break;
       }
-      case "sweep": {
-        if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "sweep", value: Sweep.fromPartial(object.request.value) };
-        }
-        break;
-      }
       case "authEnable": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "authEnable", value: EnableAuth.fromPartial(object.request.value) };
+          message.request = { $case: "authEnable", value: AuthEnableRequest.fromPartial(object.request.value) };
         }
         break;
       }
@@ -1255,617 +1081,27 @@ export const Request: MessageFns<Request> = {
         }
         break;
       }
-      case "install": {
-        if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "install", value: Install.fromPartial(object.request.value) };
-        }
-        break;
-      }
       case "moveLeader": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "moveLeader", value: BigInt(object.request.value) };
         }
         break;
       }
-      case "renew": {
-        if (object.request?.value !== undefined && object.request?.value !== null) {
-          message.request = { $case: "renew", value: object.request.value };
-        }
-        break;
-      }
-    }
-    return message;
-  },
-};
-
-function createBaseSweep(): Sweep {
-  return { events: 0 };
-}
-
-export const Sweep: MessageFns<Sweep> = {
-  encode(message: Sweep, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.events !== 0) {
-      writer.uint32(8).uint32(message.events);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): Sweep {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSweep();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 8) {
-              break;
-            }
-
-            message.events = reader.uint32();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-
-  fromJSON(object: any): Sweep {
-    return { events: isSet(object.events) ? globalThis.Number(object.events) : 0 };
-  },
-
-  toJSON(message: Sweep): unknown {
-    const obj: any = {};
-    if (message.events !== 0) {
-      obj.events = Math.round(message.events);
-    }
-    return obj;
-  },
-
-  create<I extends Exact<DeepPartial<Sweep>, I>>(base?: I): Sweep {
-    return Sweep.fromPartial(base ?? ({} as any));
-  },
-  fromPartial<I extends Exact<DeepPartial<Sweep>, I>>(object: I): Sweep {
-    const message = createBaseSweep();
-    message.events = object.events ?? 0;
-    return message;
-  },
-};
-
-function createBaseInstall(): Install {
-  return { request: undefined, unixMs: 0n, tokenKey: new Uint8Array(0) };
-}
-
-export const Install: MessageFns<Install> = {
-  encode(message: Install, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.request !== undefined) {
-      InstallRequest.encode(message.request, writer.uint32(10).fork()).join();
-    }
-    if (message.unixMs !== 0n) {
-      if (BigInt.asUintN(64, message.unixMs) !== message.unixMs) {
-        throw new globalThis.Error("value provided for field message.unixMs of type uint64 too large");
-      }
-      writer.uint32(16).uint64(message.unixMs);
-    }
-    if (message.tokenKey.length !== 0) {
-      writer.uint32(26).bytes(message.tokenKey);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): Install {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseInstall();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.request = InstallRequest.decode(reader, reader.uint32());
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.unixMs = reader.uint64() as bigint;
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
-            message.tokenKey = reader.bytes();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-
-  fromJSON(object: any): Install {
-    return {
-      request: isSet(object.request) ? InstallRequest.fromJSON(object.request) : undefined,
-      unixMs: isSet(object.unix_ms) ? BigInt(object.unix_ms) : 0n,
-      tokenKey: isSet(object.token_key) ? bytesFromBase64(object.token_key) : new Uint8Array(0),
-    };
-  },
-
-  toJSON(message: Install): unknown {
-    const obj: any = {};
-    if (message.request !== undefined) {
-      obj.request = InstallRequest.toJSON(message.request);
-    }
-    if (message.unixMs !== 0n) {
-      obj.unix_ms = message.unixMs.toString();
-    }
-    if (message.tokenKey.length !== 0) {
-      obj.token_key = base64FromBytes(message.tokenKey);
-    }
-    return obj;
-  },
-
-  create<I extends Exact<DeepPartial<Install>, I>>(base?: I): Install {
-    return Install.fromPartial(base ?? ({} as any));
-  },
-  fromPartial<I extends Exact<DeepPartial<Install>, I>>(object: I): Install {
-    const message = createBaseInstall();
-    message.request = (object.request !== undefined && object.request !== null)
-      ? InstallRequest.fromPartial(object.request)
-      : undefined;
-    message.unixMs = (object.unixMs !== undefined && object.unixMs !== null) ? BigInt(object.unixMs) : 0n;
-    message.tokenKey = object.tokenKey ?? new Uint8Array(0);
-    return message;
-  },
-};
-
-function createBaseEnableAuth(): EnableAuth {
-  return { tokenKey: new Uint8Array(0) };
-}
-
-export const EnableAuth: MessageFns<EnableAuth> = {
-  encode(message: EnableAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.tokenKey.length !== 0) {
-      writer.uint32(10).bytes(message.tokenKey);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): EnableAuth {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEnableAuth();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.tokenKey = reader.bytes();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-
-  fromJSON(object: any): EnableAuth {
-    return { tokenKey: isSet(object.token_key) ? bytesFromBase64(object.token_key) : new Uint8Array(0) };
-  },
-
-  toJSON(message: EnableAuth): unknown {
-    const obj: any = {};
-    if (message.tokenKey.length !== 0) {
-      obj.token_key = base64FromBytes(message.tokenKey);
-    }
-    return obj;
-  },
-
-  create<I extends Exact<DeepPartial<EnableAuth>, I>>(base?: I): EnableAuth {
-    return EnableAuth.fromPartial(base ?? ({} as any));
-  },
-  fromPartial<I extends Exact<DeepPartial<EnableAuth>, I>>(object: I): EnableAuth {
-    const message = createBaseEnableAuth();
-    message.tokenKey = object.tokenKey ?? new Uint8Array(0);
-    return message;
-  },
-};
-
-function createBaseOutcome(): Outcome {
-  return { results: [], clock: 0n };
-}
-
-export const Outcome: MessageFns<Outcome> = {
-  encode(message: Outcome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.results) {
-      Result.encode(v!, writer.uint32(10).fork()).join();
-    }
-    if (message.clock !== 0n) {
-      if (BigInt.asUintN(64, message.clock) !== message.clock) {
-        throw new globalThis.Error("value provided for field message.clock of type uint64 too large");
-      }
-      writer.uint32(16).uint64(message.clock);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): Outcome {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOutcome();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.results.push(Result.decode(reader, reader.uint32()));
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.clock = reader.uint64() as bigint;
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-
-  fromJSON(object: any): Outcome {
-    return {
-      results: globalThis.Array.isArray(object?.results) ? object.results.map((e: any) => Result.fromJSON(e)) : [],
-      clock: isSet(object.clock) ? BigInt(object.clock) : 0n,
-    };
-  },
-
-  toJSON(message: Outcome): unknown {
-    const obj: any = {};
-    if (message.results?.length) {
-      obj.results = message.results.map((e) => Result.toJSON(e));
-    }
-    if (message.clock !== 0n) {
-      obj.clock = message.clock.toString();
-    }
-    return obj;
-  },
-
-  create<I extends Exact<DeepPartial<Outcome>, I>>(base?: I): Outcome {
-    return Outcome.fromPartial(base ?? ({} as any));
-  },
-  fromPartial<I extends Exact<DeepPartial<Outcome>, I>>(object: I): Outcome {
-    const message = createBaseOutcome();
-    message.results = object.results?.map((e) => Result.fromPartial(e)) || [];
-    message.clock = (object.clock !== undefined && object.clock !== null) ? BigInt(object.clock) : 0n;
-    return message;
-  },
-};
-
-function createBaseResult(): Result {
-  return { error: "", revision: 0n, response: undefined };
-}
-
-export const Result: MessageFns<Result> = {
-  encode(message: Result, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.error !== "") {
-      writer.uint32(10).string(message.error);
-    }
-    if (message.revision !== 0n) {
-      if (BigInt.asIntN(64, message.revision) !== message.revision) {
-        throw new globalThis.Error("value provided for field message.revision of type int64 too large");
-      }
-      writer.uint32(16).int64(message.revision);
-    }
-    switch (message.response?.$case) {
-      case "put":
-        PutResponse.encode(message.response.value, writer.uint32(26).fork()).join();
-        break;
-      case "deleteRange":
-        DeleteRangeResponse.encode(message.response.value, writer.uint32(34).fork()).join();
-        break;
-      case "txn":
-        TxnResponse.encode(message.response.value, writer.uint32(42).fork()).join();
-        break;
-      case "leaseGrant":
-        LeaseGrantResponse.encode(message.response.value, writer.uint32(50).fork()).join();
-        break;
-      case "leaseKeepAlive":
-        LeaseKeepAliveResponse.encode(message.response.value, writer.uint32(58).fork()).join();
-        break;
-      case "alarm":
-        AlarmResponse.encode(message.response.value, writer.uint32(66).fork()).join();
-        break;
-      case "install":
-        InstallResponse.encode(message.response.value, writer.uint32(122).fork()).join();
-        break;
-      case "renew":
-        Renewed.encode(message.response.value, writer.uint32(74).fork()).join();
-        break;
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): Result {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseResult();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.error = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.revision = reader.int64() as bigint;
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
-            message.response = { $case: "put", value: PutResponse.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 4: {
-            if (tag !== 34) {
-              break;
-            }
-
-            message.response = { $case: "deleteRange", value: DeleteRangeResponse.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 5: {
-            if (tag !== 42) {
-              break;
-            }
-
-            message.response = { $case: "txn", value: TxnResponse.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 6: {
-            if (tag !== 50) {
-              break;
-            }
-
-            message.response = { $case: "leaseGrant", value: LeaseGrantResponse.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 7: {
-            if (tag !== 58) {
-              break;
-            }
-
-            message.response = {
-              $case: "leaseKeepAlive",
-              value: LeaseKeepAliveResponse.decode(reader, reader.uint32()),
-            };
-            continue;
-          }
-          case 8: {
-            if (tag !== 66) {
-              break;
-            }
-
-            message.response = { $case: "alarm", value: AlarmResponse.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 15: {
-            if (tag !== 122) {
-              break;
-            }
-
-            message.response = { $case: "install", value: InstallResponse.decode(reader, reader.uint32()) };
-            continue;
-          }
-          case 9: {
-            if (tag !== 74) {
-              break;
-            }
-
-            message.response = { $case: "renew", value: Renewed.decode(reader, reader.uint32()) };
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-
-  fromJSON(object: any): Result {
-    return {
-      error: isSet(object.error) ? globalThis.String(object.error) : "",
-      revision: isSet(object.revision) ? BigInt(object.revision) : 0n,
-      response: isSet(object.put)
-        ? { $case: "put", value: PutResponse.fromJSON(object.put) }
-        : isSet(object.delete_range)
-        ? { $case: "deleteRange", value: DeleteRangeResponse.fromJSON(object.delete_range) }
-        : isSet(object.txn)
-        ? { $case: "txn", value: TxnResponse.fromJSON(object.txn) }
-        : isSet(object.lease_grant)
-        ? { $case: "leaseGrant", value: LeaseGrantResponse.fromJSON(object.lease_grant) }
-        : isSet(object.lease_keep_alive)
-        ? { $case: "leaseKeepAlive", value: LeaseKeepAliveResponse.fromJSON(object.lease_keep_alive) }
-        : isSet(object.alarm)
-        ? { $case: "alarm", value: AlarmResponse.fromJSON(object.alarm) }
-        : isSet(object.install)
-        ? { $case: "install", value: InstallResponse.fromJSON(object.install) }
-        : isSet(object.renew)
-        ? { $case: "renew", value: Renewed.fromJSON(object.renew) }
-        : undefined,
-    };
-  },
-
-  toJSON(message: Result): unknown {
-    const obj: any = {};
-    if (message.error !== "") {
-      obj.error = message.error;
-    }
-    if (message.revision !== 0n) {
-      obj.revision = message.revision.toString();
-    }
-    if (message.response?.$case === "put") {
-      obj.put = PutResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "deleteRange") {
-      obj.delete_range = DeleteRangeResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "txn") {
-      obj.txn = TxnResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "leaseGrant") {
-      obj.lease_grant = LeaseGrantResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "leaseKeepAlive") {
-      obj.lease_keep_alive = LeaseKeepAliveResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "alarm") {
-      obj.alarm = AlarmResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "install") {
-      obj.install = InstallResponse.toJSON(message.response.value);
-    } else if (message.response?.$case === "renew") {
-      obj.renew = Renewed.toJSON(message.response.value);
-    }
-    return obj;
-  },
-
-  create<I extends Exact<DeepPartial<Result>, I>>(base?: I): Result {
-    return Result.fromPartial(base ?? ({} as any));
-  },
-  fromPartial<I extends Exact<DeepPartial<Result>, I>>(object: I): Result {
-    const message = createBaseResult();
-    message.error = object.error ?? "";
-    message.revision = (object.revision !== undefined && object.revision !== null) ? BigInt(object.revision) : 0n;
-    switch (object.response?.$case) {
-      case "put": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "put", value: PutResponse.fromPartial(object.response.value) };
-        }
-        break;
-      }
-      case "deleteRange": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "deleteRange", value: DeleteRangeResponse.fromPartial(object.response.value) };
-        }
-        break;
-      }
-      case "txn": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "txn", value: TxnResponse.fromPartial(object.response.value) };
-        }
-        break;
-      }
-      case "leaseGrant": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "leaseGrant", value: LeaseGrantResponse.fromPartial(object.response.value) };
-        }
-        break;
-      }
-      case "leaseKeepAlive": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = {
-            $case: "leaseKeepAlive",
-            value: LeaseKeepAliveResponse.fromPartial(object.response.value),
-          };
-        }
-        break;
-      }
-      case "alarm": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "alarm", value: AlarmResponse.fromPartial(object.response.value) };
-        }
-        break;
-      }
       case "install": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "install", value: InstallResponse.fromPartial(object.response.value) };
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "install", value: InstallRequest.fromPartial(object.request.value) };
         }
         break;
       }
-      case "renew": {
-        if (object.response?.value !== undefined && object.response?.value !== null) {
-          message.response = { $case: "renew", value: Renewed.fromPartial(object.response.value) };
+      case "skipRevisions": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "skipRevisions", value: SkipRevisions.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "login": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "login", value: object.request.value };
         }
         break;
       }
@@ -1874,19 +1110,16 @@ export const Result: MessageFns<Result> = {
   },
 };
 
-function createBaseRenewed(): Renewed {
-  return { ttls: new Uint8Array(0) };
+function createBaseSkipRevisions(): SkipRevisions {
+  return {};
 }
 
-export const Renewed: MessageFns<Renewed> = {
-  encode(message: Renewed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.ttls.length !== 0) {
-      writer.uint32(10).bytes(message.ttls);
-    }
+export const SkipRevisions: MessageFns<SkipRevisions> = {
+  encode(_: SkipRevisions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): Renewed {
+  decode(input: BinaryReader | Uint8Array, length?: number): SkipRevisions {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -1895,18 +1128,10 @@ export const Renewed: MessageFns<Renewed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRenewed();
+      const message = createBaseSkipRevisions();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.ttls = reader.bytes();
-            continue;
-          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1919,24 +1144,20 @@ export const Renewed: MessageFns<Renewed> = {
     }
   },
 
-  fromJSON(object: any): Renewed {
-    return { ttls: isSet(object.ttls) ? bytesFromBase64(object.ttls) : new Uint8Array(0) };
+  fromJSON(_: any): SkipRevisions {
+    return {};
   },
 
-  toJSON(message: Renewed): unknown {
+  toJSON(_: SkipRevisions): unknown {
     const obj: any = {};
-    if (message.ttls.length !== 0) {
-      obj.ttls = base64FromBytes(message.ttls);
-    }
     return obj;
   },
 
-  create<I extends Exact<DeepPartial<Renewed>, I>>(base?: I): Renewed {
-    return Renewed.fromPartial(base ?? ({} as any));
+  create<I extends Exact<DeepPartial<SkipRevisions>, I>>(base?: I): SkipRevisions {
+    return SkipRevisions.fromPartial(base ?? ({} as any));
   },
-  fromPartial<I extends Exact<DeepPartial<Renewed>, I>>(object: I): Renewed {
-    const message = createBaseRenewed();
-    message.ttls = object.ttls ?? new Uint8Array(0);
+  fromPartial<I extends Exact<DeepPartial<SkipRevisions>, I>>(_: I): SkipRevisions {
+    const message = createBaseSkipRevisions();
     return message;
   },
 };

@@ -1,0 +1,151 @@
+/**
+ * Decides when a log is copied, and from which learner; `taking.ts` takes the copy. This is how a learner catches up beyond what the
+ * acceptors hold, repairs damage, and yields to a majority with another state.
+ */
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { Parts } from '../../../shared/replica/parts.ts';
+import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
+import type { CopyAttempts, FollowedLog } from '../followed-log.ts';
+import { takeBatches, takeRows } from './taking.ts';
+import type { Taker } from './taking.ts';
+
+/** How a log came: as chosen batches, or as rows. */
+export type Outcome = 'chosen' | 'snapshot';
+
+export interface CopierPorts {
+  readonly log: Log;
+  /** The learners that can be asked: those that are connected, or all others if none is. */
+  readonly learners: () => readonly number[];
+  readonly copy: (learner: number, question: CopyQuestion) => Copy;
+  readonly onCopied: (outcome: Outcome | 'failed') => void;
+}
+
+const RUNNING_MAX = 4;
+const FAILURES_MAX = 20;
+/** A learner answers with these codes if it has no more of the log, or only a damaged one. */
+const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
+
+export class Copier {
+  readonly #node: Taker;
+  readonly #ports: CopierPorts;
+  readonly #running = new Set<FollowedLog>();
+  /** The logs that wait for their turn. There may be thousands. */
+  readonly #queued = new Set<FollowedLog>();
+  /** The learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
+  readonly #slow = new Set<number>();
+  #turn = 0;
+
+  constructor(node: Taker, ports: CopierPorts) {
+    this.#node = node;
+    this.#ports = ports;
+  }
+
+  /** Copies a log once it is its turn. Ask again while the log needs it: after failures, more and more of these calls are passed over. */
+  ask(log: FollowedLog): void {
+    if (this.#node.isStopping || this.#running.has(log)) return;
+    const attempts = (log.attempts ??= this.#newAttempts());
+    // Every learner is asked at once. If none could help, each round comes later, because a copy that breaks off leaves work behind.
+    const rounds = Math.floor(attempts.failures / (this.#ports.learners().length || Infinity));
+    if (attempts.passed++ < rounds) return;
+    if (this.#running.size < RUNNING_MAX) this.#start(log, attempts);
+    else this.#queued.add(log);
+  }
+
+  /** A learner has connected. It may run on another data directory now, so it is asked at once for the logs that were asked for in vain. */
+  askAgain(learner: number, missing: Iterable<FollowedLog>): void {
+    for (const log of missing) {
+      const { attempts } = log;
+      if (attempts === undefined || attempts.failures + attempts.lacking.size === 0) continue;
+      attempts.lacking.delete(learner);
+      attempts.failures = 0;
+      if (!this.#slow.has(learner)) attempts.giver ??= learner;
+      this.ask(log);
+    }
+  }
+
+  /** Whether each of these learners has answered that it cannot give what is missing of a log. */
+  isLost(name: string, learners: readonly number[]): boolean {
+    const { from, whole } = this.#questionAbout(name);
+    // An answer to another question says nothing: a learner that once had no more may have gone on, or may have what is damaged here.
+    return learners.every((learner) => {
+      const asked = this.#node.followed.find(name)?.attempts?.lacking.get(learner);
+      return asked?.from === from && asked.whole === whole;
+    });
+  }
+
+  stop(): void {
+    for (const { attempts } of this.#running) attempts?.running?.close();
+  }
+
+  #newAttempts(): CopyAttempts {
+    return { running: undefined, failures: 0, passed: 0, turn: this.#turn++, giver: undefined, lacking: new Map() };
+  }
+
+  #questionAbout(log: string): CopyQuestion {
+    const { replica, followed } = this.#node;
+    return { log, from: replica.progress(log)?.next ?? 0, whole: followed.find(log)?.isDamaged === true };
+  }
+
+  #start(log: FollowedLog, attempts: CopyAttempts): void {
+    this.#queued.delete(log);
+    const learners = this.#ports.learners().filter((each) => log.majority?.includes(each) ?? true);
+    const quick = attempts.failures > 0 ? [] : learners.filter((each) => !this.#slow.has(each));
+    const among = quick.length > 0 ? quick : learners;
+    const learner = among.find((each) => each === attempts.giver) ?? among[attempts.turn++ % among.length];
+    attempts.giver = undefined;
+    if (learner === undefined || log.state === 'ended') return;
+    this.#running.add(log);
+    void this.#copy(log, attempts, learner)
+      .catch((error: unknown) => {
+        [attempts.failures, attempts.passed] = [Math.min(attempts.failures + 1, FAILURES_MAX), 0];
+        if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED') this.#slow.add(learner);
+        this.#ports.log.warn(
+          { log: log.name, learner, error: messageOf(error) },
+          'a log could not be copied from another learner',
+        );
+        return 'failed' as const;
+      })
+      .then((outcome) => {
+        attempts.running?.close();
+        attempts.running = undefined;
+        this.#running.delete(log);
+        for (const next of this.#queued)
+          if (this.#running.size === RUNNING_MAX || this.#node.isStopping) break;
+          else this.#start(next, next.attempts as CopyAttempts);
+        this.#ports.onCopied(outcome);
+      });
+  }
+
+  async #copy(log: FollowedLog, attempts: CopyAttempts, learner: number): Promise<Outcome> {
+    const question = this.#questionAbout(log.name);
+    const copy = (attempts.running = this.#ports.copy(learner, question));
+    const lacks = (): void => void (copy.isUnconfirmed !== true && attempts.lacking.set(learner, question));
+    try {
+      const parts = new Parts(copy, this.#node.newHash());
+      const header = await parts.header(log.name, question.from);
+      const hasRows = header.layout > 0;
+      // The learner's own words decide, because what it gives is applied here only later.
+      if (header.to > question.from || (question.whole && hasRows)) attempts.lacking.delete(learner);
+      else if (!hasRows) lacks();
+      if (header.to < question.from) throw endsTooEarly(question, header.to, hasRows, copy);
+      if (hasRows) await takeRows(this.#node, log, header, parts, learner);
+      else await takeBatches(this.#node, log, parts);
+      attempts.failures = 0;
+      if (header.to > question.from) attempts.giver = learner;
+      this.#slow.delete(learner);
+      return hasRows ? 'snapshot' : 'chosen';
+    } catch (error) {
+      if (error instanceof SynodError && LACKING.has(error.code)) lacks();
+      throw error;
+    }
+  }
+}
+
+function endsTooEarly({ log, whole }: CopyQuestion, end: number, hasRows: boolean, { from }: Copy): SynodError {
+  if (!whole || !hasRows) return new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${end} at ${from}`);
+  return new SynodError(
+    'UNAVAILABLE',
+    `${from} has log "${log}" without damage, but only below slot ${end}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/run/alerts.md#synodlogstopped`,
+  );
+}

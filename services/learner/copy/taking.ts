@@ -1,0 +1,127 @@
+/**
+ * Takes the copy of a log. If the giver still has the missing entries, they come as chosen batches, which the Paxos learner takes as if
+ * it had seen their votes. Otherwise the whole log comes as rows, and replaces the one here once its digest is checked.
+ */
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { Scheduler } from '../../../shared/base/scheduler.ts';
+import type { Learner } from '../../../shared/paxos/learner.ts';
+import type { CopyIn } from '../../../shared/replica/copies.ts';
+import { endedError } from '../../../shared/replica/damage.ts';
+import type { Hash } from '../../../shared/replica/digest.ts';
+import { readChosen } from '../../../shared/replica/parts.ts';
+import type { Parts } from '../../../shared/replica/parts.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
+import type { CatchUpHeader } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import type { Applier } from '../apply/applier.ts';
+import { NO_SPACE } from '../apply/backlog.ts';
+import { SWEPT_ROWS } from '../apply/disk.ts';
+import type { FollowedLog } from '../followed-log.ts';
+import type { FollowedLogs } from '../followed-logs.ts';
+import type { Waiting } from '../waiting.ts';
+
+export interface CopyLimits {
+  /** A log with a state machine keeps this many of its latest entries. A learner that has nothing of a longer log gets rows. */
+  readonly nearSlots: number;
+  /** Chosen batches go to the Paxos learner up to this far above the applied slots. Its window must be larger. */
+  readonly aheadSlots: number;
+  /** Bytes of values or rows in one part. */
+  readonly partBytes: number;
+}
+
+export const COPY_LIMITS: CopyLimits = { nearSlots: 10_000, aheadSlots: 10_000, partBytes: 1024 * 1024 };
+
+/** How long a copy may stand still. */
+export const STALL_MS = 30_000;
+
+/** The learner that takes copies. */
+export interface Taker {
+  readonly replica: Replica;
+  readonly machine: Learner;
+  readonly followed: FollowedLogs;
+  readonly applier: Applier;
+  readonly waiting: Waiting;
+  readonly scheduler: Scheduler;
+  readonly copyLimits: CopyLimits;
+  readonly newHash: () => Hash;
+  readonly isStopping: boolean;
+  /** Puts a complete copy from this learner in the place of the log. Resolves when it is durable. */
+  adopt(log: FollowedLog, copy: CopyIn, learner: number): Promise<void>;
+}
+
+/** A copy of this many parts is taken on any disk, because it may hold the command that frees space. */
+const SMALL_PARTS = 4;
+/** A copy waits for a save when this much is unsaved. */
+const UNSAVED_BYTES = 4 * 1024 * 1024;
+
+export async function takeBatches(node: Taker, log: FollowedLog, parts: Parts): Promise<void> {
+  const { replica, machine, applier, waiting, copyLimits } = node;
+  for (let part = await parts.batch(); part !== undefined; part = await parts.batch()) {
+    const { first, batch, ballot } = readChosen(part);
+    // The Paxos learner ignores what lies beyond its window. Without space, the disk must show each batch before the next is judged.
+    const needed = log.lacksSpace ? first : first - copyLimits.aheadSlots;
+    if (needed > (replica.progress(log.name)?.next ?? 0) && !(await waiting.until(log.name, needed, STALL_MS, false)))
+      throw new SynodError('ABORTED', `slots below ${needed} were not applied within ${STALL_MS} ms`);
+    await applier.hasRoom(log.name);
+    if (log.lacksSpace) {
+      await replica.save();
+      if (first >= machine.floor(log.name) || !hasSpace(replica, false))
+        throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
+    }
+    applier.post({ kind: 'chosen', log: log.name, first, batch, ballot });
+  }
+}
+
+/** The log here stays as it is until the copy is complete. */
+export async function takeRows(
+  node: Taker,
+  log: FollowedLog,
+  header: CatchUpHeader,
+  parts: Parts,
+  learner: number,
+): Promise<void> {
+  const { replica, scheduler } = node;
+  const isBesideOwn = header.from > 0 || log.stop !== undefined;
+  const copy = replica.copyIn(
+    { log: log.name, next: header.to, digest: header.digest },
+    log.majority?.includes(learner),
+  );
+  try {
+    for (let rows = await parts.rows(), taken = 1; rows !== undefined; rows = await parts.rows(), taken++) {
+      if (replica.isEnded(log.name)) throw endedError(log.name);
+      // An abandoned copy may be what fills the disk.
+      while (!hasSpace(replica, isBesideOwn) && replica.sweep(SWEPT_ROWS)) await replica.save();
+      if (taken > SMALL_PARTS && !hasSpace(replica, isBesideOwn)) throw noSpaceError(log.name, isBesideOwn);
+      copy.add(rows);
+      if (replica.unsavedBytes >= UNSAVED_BYTES || replica.isNearlyFull) await replica.save();
+    }
+    await scheduler.run('background', log.name, untilStopping(node, replica.complete(copy)));
+    if (!log.isReplaceable || (log.majority !== undefined && !log.majority.includes(learner)))
+      throw new SynodError('ABORTED', `log "${log.name}" was stopped meanwhile, and this copy cannot make it go on`);
+    await node.adopt(log, copy, learner);
+  } finally {
+    replica.abandon(copy);
+  }
+}
+
+/**
+ * A learner with a new disk may use half of its reserve, because the disks of the others may be nearly full with the same log. A copy
+ * beside the old log may not: stores would refuse writes at all learners.
+ */
+function hasSpace(replica: Replica, isBesideOwn: boolean): boolean {
+  const { left, reserve } = replica.space;
+  return left - replica.unsavedBytes >= reserve * (isBesideOwn ? 1.25 : 0.5);
+}
+
+function* untilStopping(node: Taker, steps: Generator<void, void>): Generator<void, void> {
+  for (const _pause of steps) {
+    yield;
+    if (node.isStopping) throw new SynodError('UNAVAILABLE', 'this learner is stopping');
+  }
+}
+
+function noSpaceError(log: string, isBesideOwn: boolean): SynodError {
+  const text = isBesideOwn
+    ? `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`
+    : `a copy of log "${log}" does not fit on this learner's disk: give the disk more space`;
+  return new SynodError('RESOURCE_EXHAUSTED', text);
+}

@@ -1,0 +1,61 @@
+/** Who may ask for which change, and which changes a full store refuses. */
+import { AlarmRequest_AlarmAction } from '../wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import type { Access } from './access.ts';
+import type { Change } from './command.ts';
+import { Refusal } from './errors.ts';
+import type { StoreState } from './state.ts';
+
+/** Throws a Refusal if the change must not run. It only reads, so a learner can also ask before it proposes the change. */
+export function admit({ members }: StoreState, change: Change, access: Access): void {
+  let grows = false;
+  switch (change.$case) {
+    case 'put':
+      access.put(change.value);
+      grows = true;
+      break;
+    case 'txn':
+      access.txn(change.value);
+      grows = members.isFull && mayPut(change.value);
+      break;
+    case 'deleteRange':
+      access.delete(change.value);
+      break;
+    case 'leaseGrant':
+      access.identify();
+      grows = true;
+      break;
+    case 'leaseRevoke':
+      access.identify();
+      access.useLease(change.value.ID);
+      break;
+    case 'renew':
+      access.renew(change.value);
+      break;
+    case 'alarm':
+      if (change.value.action === AlarmRequest_AlarmAction.GET) access.identify();
+      else access.manage();
+      break;
+    // Learners ask for these on their own behalf, or have checked the caller themselves.
+    case 'login':
+    case 'noSpace':
+    case 'begin':
+    case 'skipRevisions':
+    case 'install':
+    case 'publish':
+    case 'memberStart':
+      break;
+    default:
+      access.manage();
+  }
+  if (grows && members.isFull) throw new Refusal('mvcc: database space exceeded');
+}
+
+/** Unlike etcd, this also looks into inner transactions, through which a full store could otherwise be filled further. */
+function mayPut({ success, failure }: TxnRequest): boolean {
+  return success.some(isPutting) || failure.some(isPutting);
+}
+
+function isPutting({ request }: RequestOp): boolean {
+  return request?.$case === 'requestPut' || (request?.$case === 'requestTxn' && mayPut(request.value));
+}

@@ -1,0 +1,233 @@
+/**
+ * Applies the commands of a store's log. Every learner applies the same commands, and so has the same keys, revisions, leases and
+ * users. A command holds the requests that one learner gathered. Each of them succeeds or fails by itself, and one that fails changes
+ * nothing.
+ */
+import { encodeText } from '../machine/json.ts';
+import { AlarmRequest_AlarmAction as Action, AlarmType } from '../wire/gen-store/etcd/rpc.ts';
+import type { AlarmMember, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
+import type { InstallResponse } from '../wire/gen-store/synod/store/v1/install.ts';
+import type { Request } from '../wire/gen-store/synod/store/v1/store.ts';
+import { Access } from './access.ts';
+import { admit } from './admit.ts';
+import { keyRangeOf } from './bounds.ts';
+import { decodeChange } from './command.ts';
+import type { Change, Command } from './command.ts';
+import { compact, sweep } from './compaction.ts';
+import { Refusal } from './errors.ts';
+import { NO_AUTHOR } from './events.ts';
+import type { Author } from './events.ts';
+import { beginAt, skipRevisions } from './first-revision.ts';
+import { encodeHead, HEAD_KEY } from './head.ts';
+import { discardInstall, install } from './install.ts';
+import { LeaseClock } from './lease-clock.ts';
+import { checkDeletions, checkLonePut, Limits } from './limits.ts';
+import { Reader } from './reader.ts';
+import type { StoreState } from './state.ts';
+import { Pace } from './steps.ts';
+import type { Steps } from './steps.ts';
+import { chooseBranch, flatten, runOperations } from './txn.ts';
+import type { Branch } from './txn.ts';
+import { Writer } from './writer.ts';
+
+/** What a request has done. Keys and values are not in it: the learner that answers reads them from the history (`answer.ts`). */
+export interface Result {
+  /** The revision of the store after the request. */
+  readonly revision: number;
+  /** How many keys it has changed. */
+  readonly changes?: number;
+  readonly branch?: Branch;
+  /** For each lease that was to be renewed, its TTL, or 0 if it does not exist. */
+  readonly ttls?: readonly number[];
+  readonly alarms?: readonly AlarmMember[];
+  readonly install?: InstallResponse;
+}
+
+export interface Outcome {
+  readonly requests: readonly Request[];
+  /** One for each request. */
+  readonly results: readonly (Result | Refusal)[];
+  /** The clock of leases, if the command has advanced it. */
+  readonly clock: number | undefined;
+  /** A reader of the generation in which the command began. */
+  readonly reader: Reader;
+}
+
+/** What the requests of one command share. */
+interface Context {
+  readonly store: StoreState;
+  readonly clock: LeaseClock;
+  readonly unixMs: number;
+}
+
+/** A restore passes `lastRevision`: once the store has reached it, nothing more happens, even within a command. */
+export function* applyCommand(store: StoreState, command: Command, lastRevision = Infinity): Steps<Outcome> {
+  const { head } = store;
+  const reader = Reader.at(store);
+  if (head.revision >= lastRevision) return { requests: [], results: [], clock: undefined, reader };
+  head.round = Math.max(head.round, Number(command.round));
+  const clock = new LeaseClock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
+  const context: Context = { store, clock, unixMs: Number(command.unixMs) };
+  if (command.sweep > 0) sweep(store, command.sweep);
+  const results: (Result | Refusal)[] = [];
+  const pace = new Pace();
+  for (const request of command.requests) {
+    if (head.revision >= lastRevision) break;
+    try {
+      const change = admitRequest(store, request);
+      // A put never pauses, and is too frequent to pay for a generator.
+      const author = { unixMs: context.unixMs, user: request.user === '' ? NO_AUTHOR.user : encodeText(request.user) };
+      results.push(change.$case === 'put' ? put(store, change, author) : yield* perform(context, change, author));
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      results.push(error);
+    }
+    if (pace.isPauseAfter(0, 2)) yield;
+  }
+  // Leases end after the requests, so that a renewal in the same command is in time.
+  store.live.leases.save();
+  if (store.live.leases.nextDeadline <= head.clock) yield* expireLeases(context, lastRevision);
+  store.staged?.leases.save();
+  clock.finish(store.live.leases.nextDeadline);
+  store.rows.set(HEAD_KEY, encodeHead(head));
+  return { requests: command.requests, results, clock: clock.isMoved ? head.clock : undefined, reader };
+}
+
+function admitRequest(store: StoreState, request: Request): Change {
+  const change = decodeChange(request);
+  const access = new Access(store.live, { user: request.user, revision: Number(request.authRevision) });
+  admit(store, change, access);
+  if (request.loginRevision !== undefined) access.requireLogin(Number(request.loginRevision));
+  return change;
+}
+
+function put(store: StoreState, { value: request }: Change & { $case: 'put' }, author: Author): Result {
+  checkLonePut(store, request);
+  const writer = new Writer(store, author);
+  writer.put(request);
+  writer.publish();
+  return { revision: store.head.revision, changes: 1 };
+}
+
+function* txn(store: StoreState, request: TxnRequest, author: Author): Steps<Result> {
+  const limits = new Limits(store);
+  const branch = yield* chooseBranch(Reader.at(store), request, limits.look);
+  const operations = flatten(branch);
+  yield* limits.check(operations);
+  const writer = new Writer(store, author);
+  yield* runOperations(writer, operations);
+  writer.publish();
+  return { revision: store.head.revision, changes: writer.changes, branch };
+}
+
+function* perform({ store, clock, unixMs }: Context, change: Change, author: Author): Steps<Result> {
+  const { head, members, live } = store;
+  switch (change.$case) {
+    case 'txn':
+      return yield* txn(store, change.value, author);
+    case 'deleteRange': {
+      yield* checkDeletions(store, [change.value]);
+      const writer = new Writer(store, author);
+      yield* writer.deleteRange(keyRangeOf(change.value));
+      writer.publish();
+      return { revision: head.revision, changes: writer.changes };
+    }
+    case 'leaseGrant': {
+      const { ID: id, TTL: ttl } = change.value;
+      live.leases.requireGrantable(id, ttl);
+      live.leases.add({ id, ttl: Math.max(1, Number(ttl)), deadline: clock.deadlineIn(Math.max(1, Number(ttl))) });
+      break;
+    }
+    case 'leaseRevoke':
+      if (!live.leases.has(change.value.ID)) throw new Refusal('requested lease not found');
+      yield* endLease(store, change.value.ID, author);
+      break;
+    case 'renew':
+      return { revision: head.revision, ttls: live.leases.renew(change.value, clock.deadlineIn) };
+    case 'alarm':
+      if (change.value.action === Action.ACTIVATE) members.requireRoomForAlarm();
+      return { revision: head.revision, alarms: members.alarm(change.value) };
+    case 'install': {
+      const answer = yield* install(store, change.value, unixMs);
+      return { revision: head.revision, install: answer };
+    }
+    case 'skipRevisions':
+      discardInstall(store);
+      skipRevisions(head, head.revision, unixMs);
+      break;
+    default:
+      manage(store, change);
+  }
+  return { revision: head.revision };
+}
+
+/** The changes that neither pause nor have a result of their own. */
+function manage(store: StoreState, change: Change): void {
+  const { head, members } = store;
+  const { users } = store.live;
+  switch (change.$case) {
+    case 'compaction':
+      return compact(head, change.value.revision);
+    case 'begin':
+      return beginAt(head, Number(change.value));
+    case 'noSpace':
+      return void members.alarm({ action: Action.ACTIVATE, memberID: change.value, alarm: AlarmType.NOSPACE });
+    case 'publish':
+      return members.put(change.value);
+    case 'memberAdd':
+      return members.add(change.value);
+    case 'memberStart':
+      return members.start(change.value);
+    case 'memberUpdate':
+      return members.update(change.value);
+    case 'memberPromote':
+      return members.promote(change.value.ID);
+    case 'memberRemove':
+      return members.remove(change.value.ID);
+    case 'moveLeader':
+      return members.nameLeader(change.value);
+    case 'authEnable':
+      return users.enable();
+    case 'authDisable':
+      return users.disable();
+    case 'userAdd':
+      return users.addUser(change.value);
+    case 'userDelete':
+      return users.deleteUser(change.value);
+    case 'userChangePassword':
+      return users.changePassword(change.value);
+    case 'userGrantRole':
+      return users.grantRole(change.value);
+    case 'userRevokeRole':
+      return users.revokeRole(change.value);
+    case 'roleAdd':
+      return users.addRole(change.value);
+    case 'roleDelete':
+      return users.deleteRole(change.value);
+    case 'roleGrantPermission':
+      return users.grantPermission(change.value);
+    case 'roleRevokePermission':
+      return users.revokePermission(change.value);
+    // A login changes no row. Each learner notes the token for itself, when it sees the result.
+    default:
+  }
+}
+
+/** Deletes the keys of a lease at one revision, and then the lease. */
+function* endLease(store: StoreState, id: bigint, author: Author): Steps<void> {
+  const writer = new Writer(store, author);
+  yield* writer.deleteKeysOf(id);
+  writer.publish();
+  store.live.leases.remove(id);
+}
+
+function* expireLeases({ store, unixMs }: Context, lastRevision: number): Steps<void> {
+  const pace = new Pace();
+  for (const id of store.live.leases.endedBy(store.head.clock)) {
+    if (store.head.revision >= lastRevision) break;
+    const keys = store.live.leases.countKeys(id);
+    yield* endLease(store, id, { ...NO_AUTHOR, unixMs });
+    if (pace.isPauseAfter(0, 1 + keys)) yield;
+  }
+  store.live.leases.save();
+}

@@ -1,0 +1,97 @@
+/**
+ * A compaction takes effect for readers at once. What it made superfluous goes later, a few events at a time, by
+ * commands of the log: so the rows are the same at all learners after every command, and writes never wait for long.
+ */
+import type { WritableRows } from '../../machine/state-machine.ts';
+import type { Head } from './head.ts';
+import { Refusal } from '../errors.ts';
+import { marksOf } from './marks.ts';
+import { eventAt, newestOf } from './reading.ts';
+import { KIND, placeIn, readEvent, rowKeys } from './rows.ts';
+import type { Event, Mark, Place } from './rows.ts';
+
+/** Values that one sweep reads, and values that it removes. Part of what the command means: never change it. */
+const BYTES_MAX = 4 * 1024 * 1024;
+
+export function compact(head: Head, revision: bigint): void {
+  if (revision <= head.compacted) throw new Refusal('mvcc: required revision has been compacted');
+  if (revision > head.revision) throw new Refusal('mvcc: required revision is a future revision');
+  // Its DELETEs were kept, also by a sweep that has not ended yet.
+  if (head.sweepAt.revision === head.compacted) head.sweepAt = { revision: head.compacted, sub: 0 };
+  head.compacted = Number(revision);
+}
+
+/** Whether nothing is left for a sweep to do. */
+export function isSwept({ compacted, swept, hasLeftovers, marks }: Head): boolean {
+  return swept === compacted && !hasLeftovers && marks.length === 0;
+}
+
+/**
+ * Looks at up to `count` events up to the compaction, and removes what each of them replaced. A DELETE goes too, except
+ * one at the very revision of the compaction: who watches from there must still see it. All marks must be settled.
+ */
+export function sweep(rows: WritableRows, head: Head, count: number): void {
+  if (head.swept === head.compacted) return;
+  if (head.markedAt > 0 && !sweepMarks(rows, head, count)) return;
+  const { compacted } = head;
+  const events: Event[] = [];
+  let bytes = 0;
+  let next: Place | undefined;
+  for (const { key, value } of rows.range(rowKeys.event(head.sweepAt), rowKeys.all(KIND.event)[1])) {
+    const place = placeIn(key);
+    if (place.revision > compacted) break;
+    if (events.length === count || bytes >= BYTES_MAX) {
+      next = place;
+      break;
+    }
+    events.push(readEvent(value));
+    bytes += value.length;
+  }
+  let removed = 0;
+  for (const event of events) {
+    const { revision, sub, before } = event;
+    // Small events may have replaced large ones.
+    if (removed >= BYTES_MAX) {
+      next = { revision, sub };
+      break;
+    }
+    const replaced = eventAt(rows, before);
+    removed += replaced?.value.length ?? 0;
+    remove(rows, head, replaced);
+    if (event.version > 0 || event.revision === compacted) continue;
+    remove(rows, head, event);
+    const newest = newestOf(rows, head, event.key);
+    if (newest === undefined || !isSame(newest, event)) continue;
+    if (newest.isApart === true) rows.delete(rowKeys.deleted(event.key));
+    else for (const kind of ['key', 'gone'] as const) rows.delete(rowKeys[kind](event.key));
+  }
+  if (next === undefined) head.swept = compacted;
+  // The next compaction looks at this revision again, for its DELETEs.
+  head.sweepAt = next ?? { revision: Math.max(0, compacted), sub: 0 };
+}
+
+/**
+ * Marks go before their events, so one that is there can be read whole. Returns whether none is left before the
+ * compaction.
+ */
+function sweepMarks(rows: WritableRows, { compacted }: Head, count: number): boolean {
+  const marks: Mark[] = [];
+  let bytes = 0;
+  for (const mark of marksOf(rows, 0, compacted - 1)) {
+    marks.push(mark);
+    bytes += mark.from.length + mark.below.length;
+    if (marks.length === count || bytes >= BYTES_MAX) break;
+  }
+  for (const mark of marks) rows.delete(rowKeys.mark(mark));
+  return marks.length < count && bytes < BYTES_MAX;
+}
+
+function remove(rows: WritableRows, head: Head, event: Event | undefined): void {
+  if (event === undefined) return;
+  rows.delete(rowKeys.event(event));
+  head.bytes -= event.key.length + event.value.length;
+}
+
+function isSame(a: Place, b: Place): boolean {
+  return a.revision === b.revision && a.sub === b.sub;
+}

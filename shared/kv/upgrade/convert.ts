@@ -1,0 +1,103 @@
+/**
+ * Copies a store of the layout of 0.3.0 and earlier into the present one. The first command of version 10 does this, at the same slot
+ * on every learner, so what it writes is part of the log's fingerprint and must not change.
+ */
+import { compareBytes } from '../../base/batch.ts';
+import { decodeJson } from '../../machine/json.ts';
+import type { ReadableRows } from '../../machine/state-machine.ts';
+import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
+import { AlarmRequest_AlarmAction } from '../../wire/gen-store/etcd/rpc.ts';
+import { keyToBytes, keyToText } from '../bounds.ts';
+import { isBefore, NO_AUTHOR } from '../events.ts';
+import type { Event } from '../events.ts';
+import type { Generation } from '../generation.ts';
+import { INDEX_BYTES_PER_KEY } from '../key-index.ts';
+import { LEASE_MEMORY } from '../leases.ts';
+import type { Installs, StoreState } from '../state.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
+import { liveRows } from './banks.ts';
+import { readHead } from './head.ts';
+import type { Unsettled } from './head.ts';
+import { alarmsOf } from './machine.ts';
+import { membersOf, namedLeader } from './members.ts';
+import { eachRow } from './reading.ts';
+import { deadlines } from './renewals.ts';
+import { readRights } from './rights.ts';
+import { idIn, KIND, readEvent, readLease, rowKeys } from './rows.ts';
+
+/** What the converted store will need, at an estimate. */
+export function* measure(all: ReadableRows): Steps<{ readonly indexBytes: number; readonly diskBytes: number }> {
+  const rows = liveRows(all);
+  let [indexBytes, diskBytes] = [0, readHead(all).bytes];
+  const perRow = {
+    [KIND.key]: INDEX_BYTES_PER_KEY,
+    [KIND.deleted]: INDEX_BYTES_PER_KEY,
+    [KIND.lease]: LEASE_MEMORY.lease,
+  };
+  for (const [kind, bytes] of Object.entries(perRow))
+    yield* eachRow(rows, rowKeys.all(Number(kind)), ({ key }) => {
+      indexBytes += bytes + key.length;
+      diskBytes += bytes;
+    });
+  return { indexBytes, diskBytes };
+}
+
+/** An install that is under way is left behind, and its client begins it again. */
+export function* convert(all: ReadableRows, store: StoreState): Steps<void> {
+  const rows = liveRows(all);
+  const { revision, compacted, round, clock, stepMax, unmoved, marks } = readHead(all);
+  Object.assign(store.head, { revision, compacted, round, clock, stepMax, unmoved });
+  yield* copyEvents(rows, store.live, marks);
+  yield* copyLeases(rows, store.live);
+  const [roles, users]: [Role[], User[]] = [[], []];
+  yield* eachRow(rows, rowKeys.all(KIND.role), ({ value }) => roles.push(Role.decode(value)));
+  yield* eachRow(rows, rowKeys.all(KIND.user), ({ value }) => users.push(User.decode(value)));
+  store.live.users.restore({ ...readRights(rows), roles, users });
+  for (const member of membersOf(rows)) store.members.put(member);
+  for (const alarm of alarmsOf(rows)) store.members.alarm({ ...alarm, action: AlarmRequest_AlarmAction.ACTIVATE });
+  const leader = namedLeader(rows);
+  if (leader !== undefined) store.members.putLeader(leader);
+  const installs = rows.get(rowKeys.install);
+  if (installs === undefined) return;
+  store.installs = { last: (decodeJson(installs) as Installs).last };
+  store.saveInstalls();
+}
+
+function* copyEvents(rows: ReadableRows, live: Generation, marks: readonly Unsettled[]): Steps<void> {
+  let last: Event | undefined;
+  const append = (event: Omit<Event, 'unixMs' | 'user' | 'operation'>): void => {
+    // The old layout did not record operations. Deletions whose keys ascend count as one, which is all that readers rely on.
+    const isSame = last?.version === 0 && event.version === 0 && compareBytes(last.key, event.key) < 0;
+    const operation = last?.revision === event.revision ? last.operation + Number(!isSame) : 0;
+    live.events.append((last = { ...event, ...NO_AUTHOR, operation }));
+    live.record(keyToText(event.key), event);
+  };
+  let [from, end] = rowKeys.all(KIND.event);
+  // A mark stands for deletions whose events were not written yet. They take the last places of the mark.
+  for (const mark of marks) {
+    const firstMissing = rowKeys.event({ revision: mark.revision, sub: mark.sub + mark.settled });
+    yield* eachRow(rows, [from, firstMissing], ({ value }) => append(readEvent(value)));
+    let sub = mark.sub + mark.settled;
+    for (let next: string | undefined = keyToText(mark.from); next !== undefined; yield)
+      next = live.index.scan({ from: next, below: keyToText(mark.below) }, PAGE, (key, entry) => {
+        const before = live.index.stateOf(entry);
+        if (before.version === 0 || !isBefore(before, mark) || (mark.lease !== 0n && mark.lease !== before.lease))
+          return;
+        const deleted = { create: 0, version: 0, lease: 0n, size: 0, value: new Uint8Array(0) };
+        append({ ...deleted, revision: mark.revision, sub: sub++, key: keyToBytes(key), before });
+      });
+    if (sub !== mark.sub + mark.count) throw new Error(`the deletion at revision ${mark.revision} lacks keys`);
+    from = firstMissing;
+  }
+  yield* eachRow(rows, [from, end], ({ value }) => append(readEvent(value)));
+}
+
+function* copyLeases(rows: ReadableRows, { leases }: Generation): Steps<void> {
+  const deadlineOf = yield* deadlines(rows);
+  yield* eachRow(rows, rowKeys.all(KIND.lease), ({ key, value }) => {
+    const [id, lease] = [idIn(key), readLease(value)];
+    // The TTL 0 marked a lease that had ended and still had keys. With the deadline 0, it ends in this command.
+    leases.add(lease.ttl === 0 ? { id, ttl: 1, deadline: 0 } : { id, ttl: lease.ttl, deadline: deadlineOf(id, lease) });
+  });
+}

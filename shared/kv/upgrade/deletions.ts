@@ -1,0 +1,59 @@
+/** Counts what the deletions of a request would take, before anything changes. */
+import type { ReadableRows } from '../../machine/state-machine.ts';
+import type { DeleteRangeRequest, RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+import { Refusal } from '../errors.ts';
+import type { Head } from './head.ts';
+import { weightOf } from './long-keys.ts';
+import { Extent, KEYS_MAX } from './marks.ts';
+import { boundsOf, eachKey, isWithin, overlap, sizeOfKey } from './reading.ts';
+import type { Bounds } from './rows.ts';
+import type { Steps } from '../steps.ts';
+
+/**
+ * Of the deleted keys and values that one request may ask for. It decides results, so it belongs to the version of
+ * commands.
+ */
+export const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
+
+/**
+ * The keys of those deletions whose ranges no other operation of the request changes. The others are counted in their
+ * turn.
+ */
+export type Extents = ReadonlyMap<DeleteRangeRequest, Extent>;
+
+export interface Deletions {
+  /** Of all their keys (`weightOf`). */
+  readonly weight: number;
+  /** Of the keys and values that they answer with. */
+  readonly bytes: number;
+  readonly extents: Extents;
+}
+
+/** Throws a Refusal if they take too much. */
+export function* deletionsOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[]): Steps<Deletions> {
+  const all: { readonly request: DeleteRangeRequest; readonly bounds: Bounds }[] = [];
+  const puts: Uint8Array[] = [];
+  for (const { request } of ops) {
+    if (request?.$case === 'requestPut') puts.push(request.value.key);
+    if (request?.$case !== 'requestDeleteRange') continue;
+    all.push({ request: request.value, bounds: boundsOf(request.value.key, request.value.rangeEnd) });
+  }
+  // A key in several ranges counts for the first, and may be in the answer of any.
+  all.sort((a, b) => Number(b.request.prevKv) - Number(a.request.prevKv));
+  let [count, weight, bytes] = [0, 0, 0];
+  const extents = new Map<DeleteRangeRequest, Extent>();
+  for (const [at, { request, bounds }] of all.entries()) {
+    const earlier = all.slice(0, at).filter((other) => overlap(other.bounds, bounds));
+    const extent = new Extent();
+    yield* eachKey(rows, head, bounds, head.revision, ({ key, state }) => {
+      if (earlier.some((other) => isWithin(other.bounds, key))) return;
+      extent.add(head, key);
+      weight += weightOf(head, key);
+      if (request.prevKv) bytes += sizeOfKey(key, state.size);
+      if (++count > KEYS_MAX || bytes > PREVIOUS_BYTES_MAX) throw new Refusal('request is too large');
+    });
+    for (const other of earlier) extents.delete(other.request);
+    if (earlier.length === 0 && !puts.some((key) => isWithin(bounds, key))) extents.set(request, extent);
+  }
+  return { weight, bytes, extents };
+}

@@ -1,0 +1,177 @@
+/**
+ * The one way by which a whole state enters a store (proto/synod/store/v1/install.proto). Its parts are staged in the
+ * idle bank, and one command publishes them. Each install has a number that never comes again, so a step that arrives
+ * twice or late changes nothing that clients see.
+ */
+import { decodeJson, encodeJson } from '../../machine/json.ts';
+import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { InstallResponse } from '../../wire/gen-store/synod/store/v1/install.ts';
+import type { InstallPart, InstallPublish } from '../../wire/gen-store/synod/store/v1/install.ts';
+import type { Install } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { clearIdle, idleRowsOf, liveRowsOf } from './banks.ts';
+import { compact } from './compaction.ts';
+import { Refusal } from '../errors.ts';
+import { firstRevisionAfter } from '../first-revision.ts';
+import { STEP_MS } from './head.ts';
+import type { Head } from './head.ts';
+import { eachKey } from './reading.ts';
+import { rowKeys } from './rows.ts';
+import { settleRights } from './staged-rights.ts';
+import { requireLeases, stage, stageChange } from './staging.ts';
+import type { Tally } from './staging.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
+import { beginCounting } from './usage.ts';
+
+interface Staged extends Tally {
+  readonly replace: boolean;
+  parts: number;
+  /** Whether keys have come as changes, which need not wait for their leases. */
+  hasChanges?: true;
+}
+
+/** The row `install`. */
+interface Installs {
+  /** The number of the last one that began. */
+  last: number;
+  /** That one, while it is under way. */
+  staged?: Staged | undefined;
+  /** The last one that was published, and its answer. */
+  published?: { readonly id: number; readonly answer: unknown };
+}
+
+/**
+ * Staged leases must not age, so they begin this far ahead on the clock of the store, which jumps there with the new
+ * state. A year.
+ */
+const CLOCK_AHEAD_MS = 2 ** 35;
+const DONE = InstallResponse.fromPartial({});
+
+/** Bytes of the keys and values that are staged for this install. */
+export function stagedBytes(rows: ReadableRows, id: bigint): number {
+  const { last, staged } = installsIn(rows);
+  return last === Number(id) ? (staged?.bytes ?? 0) : 0;
+}
+
+/** `all`: the rows of both banks. A step that is refused for what it holds ends its install. */
+export function* install(all: WritableRows, head: Head, command: Install): Steps<InstallResponse> {
+  const installs = installsIn(all);
+  const { id, step } = command.request ?? {};
+  if (step?.$case === 'begin') return yield* begin(all, head, installs, step.value.replace);
+  if (step === undefined) {
+    discard(installs, head);
+    save(all, installs);
+    return { ...DONE, revision: goOn(head, head.revision, command) };
+  }
+  if (step.$case === 'publish' && installs.published?.id === Number(id))
+    return InstallResponse.fromJSON(installs.published.answer);
+  const staged = installs.last === Number(id) ? installs.staged : undefined;
+  if (staged === undefined) {
+    if (step.$case === 'discard') return DONE;
+    throw new Refusal('this install has ended, or another one has taken its place');
+  }
+  let answer = DONE;
+  try {
+    if (step.$case === 'discard') discard(installs, head);
+    else if (step.$case === 'part') yield* addPart(idleRowsOf(all, head), staged, step.value);
+    else {
+      answer = yield* publish(all, head, staged, { ...command, ...step.value });
+      installs.published = { id: installs.last, answer: InstallResponse.toJSON(answer) };
+      // The idle bank has the replaced state now.
+      discard(installs, head);
+    }
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    discard(installs, head);
+    save(all, installs);
+    throw error;
+  }
+  save(all, installs);
+  return answer;
+}
+
+function* begin(all: WritableRows, head: Head, installs: Installs, replace: boolean): Steps<InstallResponse> {
+  if (!replace) yield* requireNoKeys(all, head);
+  discard(installs, head);
+  clearIdle(all, head);
+  if (!head.hasLeftovers) {
+    installs.last++;
+    const clock = head.clock + CLOCK_AHEAD_MS;
+    installs.staged = { replace, parts: 0, sub: 0, bytes: 0, revision: 0, hasLongKeys: false, clock };
+    yield* beginCounting(idleRowsOf(all, head));
+  }
+  save(all, installs);
+  return { ...DONE, id: installs.staged === undefined ? 0n : BigInt(installs.last) };
+}
+
+function* addPart(idle: WritableRows, staged: Staged, { index, records, changes }: InstallPart): Steps<void> {
+  if (index < staged.parts) return;
+  if (index > staged.parts) throw new Refusal('a part of the install is missing');
+  for (const [at, { record }] of records.entries()) {
+    stage(idle, staged, record);
+    if (at % PAGE === PAGE - 1) yield;
+  }
+  for (const [at, change] of changes.entries()) {
+    stageChange(idle, staged, change);
+    staged.hasChanges = true;
+    if (at % PAGE === PAGE - 1) yield;
+  }
+  staged.parts++;
+}
+
+function* publish(
+  all: WritableRows,
+  head: Head,
+  staged: Staged,
+  how: Install & InstallPublish,
+): Steps<InstallResponse> {
+  const { parts, origin = { revision: 0n, auth: false }, rootPassword, tokenKey } = how;
+  if (parts !== staged.parts) throw new Refusal('a part of the install is missing');
+  if (!staged.replace) yield* requireNoKeys(all, head);
+  if (staged.hasChanges === true) yield* requireLeases(idleRowsOf(all, head));
+  const login = { isOn: origin.auth, rootHash: rootPassword, tokenKey };
+  const rights = yield* settleRights(idleRowsOf(all, head), liveRowsOf(all, head), login);
+  head.isUpper = !head.isUpper;
+  head.bytes = staged.bytes;
+  head.marks = [];
+  head.hasLongKeys = staged.hasLongKeys;
+  head.clock = Math.max(head.clock, staged.clock);
+  head.stepMax = STEP_MS;
+  const revision = goOn(head, Math.max(Number(origin.revision), staged.revision), how);
+  // The new state has no history to sweep.
+  head.swept = head.compacted;
+  head.sweepAt = { revision: head.compacted, sub: 0 };
+  return { ...DONE, ...rights, revision };
+}
+
+/**
+ * The last step of every install and restore. All earlier revisions count as compacted, so whoever watches from one is
+ * told to list again. Only the source gets a margin. Nobody has seen more of this store than its head, and margins that
+ * added up would put it above what a later install of the same state reaches elsewhere.
+ */
+function goOn(head: Head, source: number, { unixMs }: Install): bigint {
+  // A watch that is up to date waits for the next revision, which must be among the compacted ones.
+  head.revision = Math.max(head.revision + 2, firstRevisionAfter(source, Number(unixMs)));
+  compact(head, BigInt(head.revision));
+  return BigInt(head.revision);
+}
+
+function discard(installs: Installs, head: Head): void {
+  head.hasLeftovers ||= installs.staged !== undefined;
+  installs.staged = undefined;
+}
+
+function* requireNoKeys(all: WritableRows, head: Head): Steps<void> {
+  yield* eachKey(liveRowsOf(all, head), head, { from: new Uint8Array(0), below: undefined }, head.revision, () => {
+    throw new Refusal('the store has keys');
+  });
+}
+
+function installsIn(rows: ReadableRows): Installs {
+  const row = rows.get(rowKeys.install);
+  return row === undefined ? { last: 0 } : (decodeJson(row) as Installs);
+}
+
+function save(rows: WritableRows, installs: Installs): void {
+  rows.set(rowKeys.install, encodeJson(installs));
+}

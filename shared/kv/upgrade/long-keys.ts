@@ -1,0 +1,38 @@
+/**
+ * A command holds many copies of each key that it deletes, so a long key counts as several. The rule is switched on in
+ * the head of the store, by the first put of a long key in a command that knows it.
+ */
+import type { RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+import type { Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { Refusal } from '../errors.ts';
+import type { Head } from './head.ts';
+import { PLAIN_KEY_BYTES_MAX } from './rows.ts';
+
+export const LONG_KEYS_VERSION = 6;
+/** It decides results, so it belongs to that version of commands. */
+const SHORT_BYTES_MAX = 256;
+
+/** From this version on, only the size of a request limits a key (`trie.ts`). */
+const ANY_LENGTH_VERSION = 9;
+
+/** Throws a Refusal for a key that commands of this version cannot store. */
+export function requireStorable(version: number, key: Uint8Array): void {
+  if (version < ANY_LENGTH_VERSION && key.length > PLAIN_KEY_BYTES_MAX) throw new Refusal('request is too large');
+}
+
+/** How much of a list in memory a key takes: 1, unless it is longer than any of version 8. */
+export function placesOf(key: Uint8Array): number {
+  return key.length <= PLAIN_KEY_BYTES_MAX ? 1 : Math.ceil(key.length / PLAIN_KEY_BYTES_MAX);
+}
+
+/** How many keys this one counts as when a command deletes it. */
+export function weightOf({ hasLongKeys }: Pick<Head, 'hasLongKeys'>, key: Uint8Array): number {
+  return hasLongKeys && key.length > SHORT_BYTES_MAX ? Math.ceil(key.length / SHORT_BYTES_MAX) : 1;
+}
+
+/** In any branch, and at any depth. */
+export function putsLongKey({ request }: Pick<Request, 'request'> | RequestOp): boolean {
+  if (request?.$case === 'put' || request?.$case === 'requestPut') return request.value.key.length > SHORT_BYTES_MAX;
+  if (request?.$case !== 'txn' && request?.$case !== 'requestTxn') return false;
+  return request.value.success.some(putsLongKey) || request.value.failure.some(putsLongKey);
+}

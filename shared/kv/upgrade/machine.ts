@@ -1,0 +1,367 @@
+/**
+ * Applies the commands of stores up to version 9, which the releases up to 0.3.0 wrote, to the rows of their layout. A data directory
+ * or a backup may hold such commands that were not applied yet. Their effects depend on how much they read, and learners compare the
+ * rows that they leave, so nothing in this folder may change what it reads or writes.
+ */
+import { numberAt } from '../../base/bytes.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { ReadableRows, StateMachine, WritableRows } from '../../machine/state-machine.ts';
+import { AlarmRequest_AlarmAction, AlarmType } from '../../wire/gen-store/etcd/rpc.ts';
+import type { AlarmMember, AlarmRequest, RequestOp, TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { Command } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import type { Request, Result } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { Answers, bytesOfPut } from './answers.ts';
+import { clearIdle, liveRowsOf } from './banks.ts';
+import { compact, sweep } from './compaction.ts';
+import { Refusal } from '../errors.ts';
+import { readHead, writeHead } from './head.ts';
+import type { Head } from './head.ts';
+import { install } from './install.ts';
+import { Clock, grant, renew, renewInRow, revoke } from './leases.ts';
+import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
+import { ATOMIC_VERSION } from './marks.ts';
+import { addMember, nameLeader, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
+import { packIds, Renewals, RENEWALS_VERSION } from './renewals.ts';
+import type { Cache } from './renewals.ts';
+import { Access, SEARCHES_VERSION } from './rights.ts';
+import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
+import { settle } from './settling.ts';
+import type { Steps } from '../steps.ts';
+import { deleteRange, put, txn } from './txn.ts';
+import { beginCounting } from './usage.ts';
+import {
+  addRole,
+  addUser,
+  changePassword,
+  deleteRole,
+  deleteUser,
+  disableAuth,
+  enableAuth,
+  grantPermission,
+  grantRole,
+  revokePermission,
+  revokeRole,
+} from './users.ts';
+import { Work } from './work.ts';
+import { Writing } from './writing.ts';
+
+/**
+ * Version 2 limits leases, users and roles (`usage.ts`), counts more
+ * of the work of a command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses
+ * requests whose token has ended (`rights.ts`), and puts off those that need more than the budget of their command
+ * (`work.ts`). Version 4 adds, updates and promotes members, and version 5 does not remove the last one (`members.ts`).
+ * Version 6 reads earlier revisions before a transaction changes anything (`txn.ts`), and limits the bytes of the keys
+ * that a command deletes (`long-keys.ts`). Version 7 sweeps the history that `begin` compacts. Version 8 limits the
+ * searches for keys of leases that the rights of a request take (`rights.ts`). Version 9 deletes up to a million keys
+ * at one revision (`marks.ts`), no longer counts deleted keys against a request, and takes keys of any length
+ * (`trie.ts`); it renews leases in bulk (`renewals.ts`).
+ */
+
+/** Requests between two pauses. */
+const PAUSE = 200;
+/** Work between two pauses. No budget limits the first request of a costly command. */
+const PAUSE_WORK = 50_000;
+/** Clients may raise alarms for any member, so somebody has to stop them. */
+const ALARMS_MAX = 100;
+
+/** The store does nothing more once it has reached the revision `last`, even within a command. Nobody reads the results. */
+export function oldStoreMachine(last: number): Pick<StateMachine, 'apply'> {
+  const cache: Cache = {};
+  return { apply: (bytes, all) => apply(bytes, all, last, cache) };
+}
+
+function* apply(bytes: Uint8Array, all: WritableRows, last: number, cache: Cache): Steps<Uint8Array> {
+  const command = Command.decode(bytes);
+  const head = readHead(all);
+  if (head.revision >= last) return new Uint8Array(0);
+  const rows = liveRowsOf(all, head);
+  if (command.version >= 2) yield* beginCounting(rows);
+  head.round = Math.max(head.round, Number(command.round));
+  const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
+  const { version } = command;
+  const work = new Work(rows, version >= 3 ? command.budget : undefined);
+  const answers = new Answers(version, work, command.markAbove);
+  const renewals = new Renewals(rows, cache);
+  const state: State = { version, all, rows: work.rows, head, clock, work, answers, renewals, access: undefined };
+  const results: Result[] = [];
+  let pauseAt = PAUSE_WORK;
+  for (const request of command.requests) {
+    if (head.revision >= last) break;
+    results.push(yield* one(state, request, results.length));
+    const isLong = answers.isTimeToPause() || work.read >= pauseAt;
+    if (!isLong && results.length % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
+    pauseAt = work.read + PAUSE_WORK;
+    yield;
+  }
+  if (clock.mayEnd) yield* clock.end(rows, answers, renewals, last);
+  clock.finish(version);
+  if (renewals.isOpen) yield* renewals.close();
+  writeHead(rows, head);
+  return new Uint8Array(0);
+}
+
+interface State {
+  readonly version: number;
+  /** The rows of both banks. Their work is not counted. */
+  readonly all: WritableRows;
+  readonly rows: WritableRows;
+  readonly head: Head;
+  readonly clock: Clock;
+  readonly work: Work;
+  readonly answers: Answers;
+  readonly renewals: Renewals;
+  /** Those of the last caller: to find them out may take long, and a command may hold thousands of requests. */
+  access: Access | undefined;
+}
+
+type Response = Result['response'];
+
+function* one(state: State, request: Request, at: number): Steps<Result> {
+  let response: Response;
+  let error = '';
+  try {
+    if (state.work.begin(request, at)) response = yield* perform(state, request);
+    else error = 'too many requests';
+  } catch (refusal) {
+    if (!(refusal instanceof Refusal)) throw refusal;
+    error = refusal.text;
+  }
+  return { error, revision: BigInt(state.head.revision), response };
+}
+
+function* perform(state: State, { request, user, authRevision, login }: Request): Steps<Response> {
+  const { rows, head, clock } = state;
+  const asker = { user, revision: Number(authRevision) };
+  const access = state.access?.isOf(asker) === true ? state.access : new Access(rows, asker, head);
+  // To find out what another user may do can take long.
+  if (user !== '' && state.access !== undefined && access !== state.access) yield;
+  state.access = access;
+  if (state.version >= SEARCHES_VERSION)
+    access.limitSearches(state.version < ATOMIC_VERSION || request?.$case !== 'leaseRevoke');
+  yield* admit(head, request, access);
+  if (login !== undefined && state.version >= 3) access.requireLogin(login);
+  switch (request?.$case) {
+    case 'put':
+    case 'deleteRange':
+    case 'txn':
+      return yield* changeKeys(state, request);
+    case 'leaseGrant': {
+      const { ID, TTL } = request.value;
+      grant(rows, clock, ID, TTL);
+      return { $case: 'leaseGrant', value: { header: undefined, ID, TTL, error: '' } };
+    }
+    case 'leaseRevoke':
+      yield* revoke(rows, head, request.value.ID, state.answers, state.renewals);
+      clock.forgetDue();
+      return undefined;
+    case 'leaseKeepAlive': {
+      const { ID } = request.value;
+      const ttl =
+        state.version < RENEWALS_VERSION
+          ? renewInRow(rows, clock, ID)
+          : numberAt(yield* renew(rows, clock, state.renewals, packIds([ID])), 0);
+      return { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL: BigInt(ttl) } };
+    }
+    case 'renew':
+      // Its work is bounded by its size, and a lease may end if its renewal is put off.
+      state.work.commit();
+      return { $case: 'renew', value: { ttls: yield* renew(rows, clock, state.renewals, request.value) } };
+    case 'sweep':
+      // It changes the head while it reads.
+      state.work.commit();
+      if (head.marks.length > 0) yield* settle(rows, head);
+      else sweep(rows, head, request.value.events);
+      clearIdle(state.all, head);
+      return undefined;
+    case 'install':
+      state.access = undefined;
+      // Each bank has leases of its own.
+      yield* state.renewals.close();
+      clock.forgetDue();
+      return { $case: 'install', value: yield* install(state.all, head, request.value) };
+    case 'alarm':
+      if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)
+        throw new Refusal('too many requests');
+      return { $case: 'alarm', value: { header: undefined, alarms: alarm(rows, head, request.value) } };
+    case 'noSpace': {
+      const value = { action: AlarmRequest_AlarmAction.ACTIVATE, memberID: request.value, alarm: AlarmType.NOSPACE };
+      alarm(rows, head, value);
+      return undefined;
+    }
+    case 'begin':
+      begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax), state.version);
+      return undefined;
+    case 'publish':
+      setMember(rows, request.value);
+      return undefined;
+    case 'memberStart':
+      startMember(rows, request.value);
+      return undefined;
+    default:
+      // It may be about rights.
+      state.access = undefined;
+      manage(state, request);
+      // Some look at all users.
+      yield;
+      return undefined;
+  }
+}
+
+/**
+ * Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also
+ * ask before they propose.
+ */
+export function* admit(head: Head, request: Change | undefined, access: Access): Steps<void> {
+  switch (request?.$case) {
+    case 'put':
+      yield* access.put(request.value);
+      requireSpace(head);
+      return;
+    case 'txn':
+      yield* access.txn(request.value);
+      if (mayPut(request.value)) requireSpace(head);
+      return;
+    case 'deleteRange': {
+      const { key, rangeEnd, prevKv } = request.value;
+      access.write(key, rangeEnd);
+      if (prevKv) access.read(key, rangeEnd);
+      return;
+    }
+    case 'leaseGrant':
+      access.identify();
+      requireSpace(head);
+      return;
+    case 'leaseRevoke':
+    case 'leaseKeepAlive':
+      access.identify();
+      return yield* access.useLease(request.value.ID);
+    case 'alarm':
+      if (request.value.action === AlarmRequest_AlarmAction.GET) access.identify();
+      else access.manage();
+      return;
+    // Only learners ask for these.
+    case 'sweep':
+    case 'noSpace':
+    case 'begin':
+    case 'install':
+    case 'publish':
+    case 'memberStart':
+      return;
+    default:
+      access.manage();
+  }
+}
+
+/** As if everything before had been compacted: who asks for it hears so. */
+function begin(head: Head, revision: number, version: number): void {
+  if (head.revision >= revision) return;
+  head.revision = revision;
+  if (version >= 7) return compact(head, BigInt(revision));
+  head.compacted = revision;
+  head.swept = revision;
+}
+
+/** Whoever finds a reason to refuse does so before the first change. */
+function* changeKeys({ rows, head, answers, version }: State, request: KeyChange): Steps<Response> {
+  // A long deletion keeps the whole log waiting, at every learner.
+  const looked = request.$case === 'deleteRange' ? answers.counted(rows) : rows;
+  const writing = new Writing(looked, head, version);
+  let response: Response;
+  if (request.$case === 'put') {
+    answers.take({ bytes: bytesOfPut(rows, head, request.value), deleted: 0 });
+    response = { $case: 'put', value: yield* put(writing, request.value) };
+  } else if (request.$case === 'deleteRange') {
+    const { rangeEnd, prevKv } = request.value;
+    const op = { request: { $case: 'requestDeleteRange', value: request.value } } as const;
+    const extents = prevKv || rangeEnd.length > 0 ? yield* answers.takeFor(rows, looked, head, [op]) : undefined;
+    response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value, extents) };
+  } else {
+    response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers }) };
+  }
+  writing.end();
+  head.hasLongKeys ||= version >= LONG_KEYS_VERSION && putsLongKey({ request });
+  return response;
+}
+
+type Change = NonNullable<Request['request']>;
+type KeyChange = Extract<Change, { readonly $case: 'put' | 'deleteRange' | 'txn' }>;
+
+/** What only root may do. */
+function manage({ rows, head, version }: State, change: Change | undefined): void {
+  switch (change?.$case) {
+    case 'compaction':
+      return compact(head, change.value.revision);
+    case 'memberAdd':
+      return addMember(rows, change.value);
+    case 'memberUpdate':
+      return updateMember(rows, change.value);
+    case 'memberPromote':
+      return promoteMember(rows, change.value.ID);
+    case 'memberRemove':
+      return removeMember(rows, change.value.ID, version);
+    case 'moveLeader':
+      return nameLeader(rows, change.value);
+    case 'authEnable':
+      return enableAuth(rows, change.value.tokenKey);
+    case 'authDisable':
+      return disableAuth(rows);
+    case 'userAdd':
+      return addUser(rows, change.value);
+    case 'userDelete':
+      return deleteUser(rows, change.value);
+    case 'userChangePassword':
+      return changePassword(rows, change.value);
+    case 'userGrantRole':
+      return grantRole(rows, change.value);
+    case 'userRevokeRole':
+      return revokeRole(rows, change.value);
+    case 'roleAdd':
+      return addRole(rows, change.value);
+    case 'roleDelete':
+      return deleteRole(rows, change.value);
+    case 'roleGrantPermission':
+      return grantPermission(rows, change.value, version);
+    case 'roleRevokePermission':
+      return revokePermission(rows, change.value);
+    default:
+      // Never skipped: other learners may know it.
+      throw new Error('a command of the store holds a request of a kind that this version of Synod does not know');
+  }
+}
+
+/** While a member says that there is no space, nothing may be added. */
+function requireSpace({ full }: Head): void {
+  if (full > 0) throw new Refusal('mvcc: database space exceeded');
+}
+
+/** Also in its inner transactions: elsewhere, these fill a store that is full. */
+function mayPut({ success, failure }: TxnRequest): boolean {
+  return success.some(isPutting) || failure.some(isPutting);
+}
+
+function isPutting({ request }: RequestOp): boolean {
+  return request?.$case === 'requestPut' || (request?.$case === 'requestTxn' && mayPut(request.value));
+}
+
+/** The alarms that are on, of one kind or all; or the one that was switched on or off. */
+function alarm(rows: WritableRows, head: Head, { action, memberID, alarm: kind }: AlarmRequest): AlarmMember[] {
+  if (action === AlarmRequest_AlarmAction.GET)
+    return alarmsOf(rows).filter((each) => kind === AlarmType.NONE || each.alarm === kind);
+  // Clients can send any number.
+  if (!Object.values<number>(AlarmType).includes(kind) || action > AlarmRequest_AlarmAction.DEACTIVATE) return [];
+  const key = rowKeys.alarm(memberID, kind);
+  const isOn = rows.get(key) !== undefined;
+  const shallBeOn = action === AlarmRequest_AlarmAction.ACTIVATE;
+  if (kind === AlarmType.NONE || isOn === shallBeOn) return isOn && shallBeOn ? [{ memberID, alarm: kind }] : [];
+  if (shallBeOn) rows.set(key, PRESENT);
+  else rows.delete(key);
+  if (kind === AlarmType.NOSPACE) head.full += shallBeOn ? 1 : -1;
+  return [{ memberID, alarm: kind }];
+}
+
+export function alarmsOf(rows: ReadableRows): AlarmMember[] {
+  const alarms: AlarmMember[] = [];
+  for (const { key } of rows.range(...rowKeys.all(KIND.alarm)))
+    alarms.push({ memberID: BigInt.asUintN(64, idIn(key)), alarm: key[9] as AlarmType });
+  return alarms;
+}

@@ -1,0 +1,92 @@
+/** The users and roles of a state that is installed, for `install.ts`. */
+import { compareBytes } from '../../base/batch.ts';
+import { decodeText } from '../../base/text.ts';
+import { encodeText } from '../../machine/json.ts';
+import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { User } from '../../wire/gen-store/etcd/auth.ts';
+import type { Role } from '../../wire/gen-store/etcd/auth.ts';
+import { Refusal } from '../errors.ts';
+import { readRights, roleOf, ROOT, userOf, writeRights } from './rights.ts';
+import { NAME_BYTES_MAX } from './rows.ts';
+import type { Steps } from '../steps.ts';
+import { byBytes, deleteUsersAndRoles, GRANTS_MAX, namesOf, putRole, putUser } from './users.ts';
+
+/** Users that an answer names. */
+const NAMED_MAX = 1_000;
+
+export function stageRole(idle: WritableRows, role: Role): void {
+  const before = roleOf(idle, nameOf(role, 'role'))?.keyPermission ?? [];
+  const keyPermission = [...before, ...role.keyPermission].sort((a, b) => compareBytes(a.key, b.key));
+  if (keyPermission.length > GRANTS_MAX) throw new Refusal('request is too large');
+  putRole(idle, { ...role, keyPermission });
+}
+
+export function stageUser(idle: WritableRows, user: User): void {
+  const before = userOf(idle, nameOf(user, 'user'))?.roles ?? [];
+  const roles = [...new Set([...before, ...user.roles])].sort(byBytes);
+  if (roles.length > GRANTS_MAX) throw new Refusal('request is too large');
+  putUser(idle, { ...user, roles, options: { noPassword: user.options?.noPassword === true } });
+}
+
+interface Login {
+  /** At the source. */
+  readonly isOn: boolean;
+  /** Empty: root stays as it is staged. */
+  readonly rootHash: string;
+  /** A new one, so that no token of the replaced state is valid. */
+  readonly tokenKey: Uint8Array;
+}
+
+/**
+ * Completes the staged users. An install never opens a store: if login is on here, it stays on, and a user who comes
+ * without a password keeps the one that it has here. While login is off, anybody may have set that one.
+ */
+export function* settleRights(
+  idle: WritableRows,
+  live: ReadableRows,
+  { isOn, rootHash, tokenKey }: Login,
+): Steps<{ readonly auth: boolean; readonly withoutPassword: string[] }> {
+  const here = readRights(live);
+  if (here.isOn && !isOn) yield* keepRights(idle, live);
+  if (rootHash !== '') {
+    const root = { name: encodeText(ROOT), password: encodeText(rootHash), roles: [ROOT] };
+    stageUser(idle, User.fromPartial(root));
+  }
+  const withoutPassword: string[] = [];
+  for (const name of yield* namesOf(idle, 'user')) {
+    yield;
+    const user = userOf(idle, name) as User;
+    if (user.password.length > 0 || user.options?.noPassword === true) continue;
+    const password = here.isOn ? userOf(live, name)?.password : undefined;
+    if (password !== undefined && password.length > 0) putUser(idle, { ...user, password });
+    else if (withoutPassword.length < NAMED_MAX) withoutPassword.push(name);
+  }
+  const auth = isOn || here.isOn;
+  if (auth && userOf(idle, ROOT)?.roles.includes(ROOT) !== true) throw new Refusal('root user does not have root role');
+  // Changes that the replaced rights allowed, and that are still on their way, are refused.
+  writeRights(idle, { isOn: auth, revision: here.revision + 1, tokenKey });
+  return { auth, withoutPassword };
+}
+
+/**
+ * Anybody may have made the users of a source without login, and given them any role. So those of this store stay in
+ * their place.
+ */
+function* keepRights(idle: WritableRows, live: ReadableRows): Steps<void> {
+  yield* deleteUsersAndRoles(idle);
+  for (const name of yield* namesOf(live, 'role')) {
+    putRole(idle, roleOf(live, name) as Role);
+    yield;
+  }
+  for (const name of yield* namesOf(live, 'user')) {
+    putUser(idle, userOf(live, name) as User);
+    yield;
+  }
+}
+
+function nameOf({ name }: Role | User, kind: 'role' | 'user'): string {
+  if (name.length === 0) throw new Refusal(`${kind} name is empty`);
+  const text = decodeText(name);
+  if (encodeText(text).length > NAME_BYTES_MAX) throw new Refusal('request is too large');
+  return text;
+}

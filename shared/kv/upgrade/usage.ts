@@ -1,0 +1,67 @@
+/**
+ * What a store holds beside its keys. The quota does not cover it, and some calls need all of it in memory, so it has
+ * limits of its own (R14). A store has these limits from its first command of version 2 on.
+ */
+import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
+import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
+import { Refusal } from '../errors.ts';
+import { eachRow } from './reading.ts';
+import { KIND, rowKeys } from './rows.ts';
+import type { Steps } from '../steps.ts';
+
+export interface Usage {
+  leases: number;
+  /** Bytes of users and roles, by `sizeOfRights`. */
+  rights: number;
+}
+
+export const USAGE_MAX: Readonly<Usage> = { leases: 1_000_000, rights: 8 * 1024 * 1024 };
+
+/**
+ * What a user or role counts beyond its bytes, and each of its roles or permissions: short ones take time and memory,
+ * too.
+ */
+const ROW_BYTES = 128;
+const GRANT_BYTES = 64;
+
+/** Undefined for a store that has only had commands of version 1. */
+export function usageOf(rows: ReadableRows): Usage | undefined {
+  const row = rows.get(rowKeys.usage);
+  if (row === undefined) return undefined;
+  const from = new ByteReader(row, 'the usage of the store');
+  return { leases: from.varint(), rights: from.varint() };
+}
+
+/** Counts what the store holds, unless that was done before. */
+export function* beginCounting(rows: WritableRows): Steps<void> {
+  if (usageOf(rows) !== undefined) return;
+  const usage = { leases: 0, rights: 0 };
+  yield* eachRow(rows, rowKeys.all(KIND.lease), () => usage.leases++);
+  for (const kind of [KIND.user, KIND.role])
+    yield* eachRow(rows, rowKeys.all(kind), ({ key, value }) => (usage.rights += sizeOfRights(key, value)));
+  write(rows, usage);
+}
+
+/**
+ * The store holds so much more, or less. Call it before the change: it throws a Refusal for growth beyond the limit.
+ */
+export function count(rows: WritableRows, what: keyof Usage, more: number): void {
+  const usage = usageOf(rows);
+  if (usage === undefined) return;
+  usage[what] += more;
+  if (more > 0 && usage[what] > USAGE_MAX[what])
+    throw new Refusal(what === 'leases' ? 'too many leases' : 'too many users, roles and permissions');
+  write(rows, usage);
+}
+
+/** What the row of a user or role counts; 0 for none. */
+export function sizeOfRights(key: Uint8Array, row: Uint8Array | undefined): number {
+  if (row === undefined) return 0;
+  const grants = key[0] === KIND.user ? User.decode(row).roles : Role.decode(row).keyPermission;
+  return ROW_BYTES + row.length + GRANT_BYTES * grants.length;
+}
+
+function write(rows: WritableRows, { leases, rights }: Usage): void {
+  rows.set(rowKeys.usage, new ByteWriter(16).varint(leases).varint(rights).done());
+}

@@ -1,0 +1,70 @@
+/** The disk of a learner that does not run, for a restore. It may be the only one, and one that its learner refuses. Nothing is changed. */
+import { compareBytes } from '../../base/batch.ts';
+import { briefPart } from '../../base/bytes.ts';
+import type { Row } from '../../machine/state-machine.ts';
+import { isIntact } from '../checksums.ts';
+import type { DiskSnapshot } from '../disk.ts';
+import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../keys.ts';
+import { DAMAGED } from '../rows.ts';
+import { sealerFor } from '../upgrade/checksums.ts';
+import { LmdbDisk } from './disk.ts';
+
+export class OfflineDisk extends LmdbDisk {
+  /** It is false for a file of format 1, whose rows get checksums as they are read. */
+  readonly hasChecksums: boolean;
+  readonly #scans: boolean;
+  #seal = (row: Row): Row => row;
+  #progressRows: Row[] | undefined;
+
+  /** A search for the logs would end at a key that has changed, and miss the logs behind it. With `scans`, the whole file is read. */
+  constructor(folder: string, scans: boolean) {
+    super({ folder, isReadOnly: true });
+    const seal = sealerFor(this);
+    this.hasChecksums = seal === undefined;
+    this.#seal = seal ?? this.#seal;
+    this.#scans = scans;
+  }
+
+  override get(key: Uint8Array): Uint8Array | undefined {
+    const value = super.get(key);
+    return value && this.#seal({ key, value }).value;
+  }
+
+  override range(from: Uint8Array, below: Uint8Array): Iterable<Row> {
+    const isListOfLogs = from[0] === KINDS.progress && below[0] === KINDS.progress + 1;
+    if (this.#scans && isListOfLogs) return (this.#progressRows ??= findProgressRows(this.all()));
+    return Iterator.from(super.range(from, below)).map(this.#seal);
+  }
+
+  override all(): Iterable<Row> {
+    return Iterator.from(super.all()).map(this.#seal);
+  }
+
+  /** Nobody writes, so the file is its own snapshot. */
+  override snapshot(): DiskSnapshot {
+    return { get: this.get.bind(this), range: this.range.bind(this), isTooCostly: () => false, close: () => undefined };
+  }
+
+  /** What a replica tidies when it is opened matters only to a learner. */
+  override commit(): Promise<void> {
+    return Promise.resolve();
+  }
+}
+
+/** A log gets a damaged row if it has two, or if it has other rows and none. */
+function findProgressRows(rows: Iterable<Row>): Row[] {
+  const sound = new Map<number, Uint8Array>();
+  const [numbers, discarded] = [new Set<number>(), new Set<number>()];
+  for (const { key, value } of rows) {
+    if (key.length < PREFIX_BYTES) continue;
+    const [kind, number, isSound] = [key[0] as number, logInKey(key), isIntact(key, value)];
+    if (kind === KINDS.progress && isSound)
+      sound.set(number, sound.has(number) ? DAMAGED : briefPart(value, 0, value.length));
+    if (kind === KINDS.leftover && isSound) discarded.add(number);
+    if (kind === KINDS.progress ? key.length === PREFIX_BYTES : isSound && CONTENT_KINDS.includes(kind))
+      numbers.add(number);
+  }
+  const logs = [...numbers].filter((number) => sound.has(number) || !discarded.has(number));
+  const found = logs.map((number) => ({ key: keys.progress(number), value: sound.get(number) ?? DAMAGED }));
+  return found.sort((a, b) => compareBytes(a.key, b.key));
+}

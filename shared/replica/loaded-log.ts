@@ -1,0 +1,115 @@
+/**
+ * The part of a log that is in memory only while the log is in use: its session table (R12) and its running digest (R11). Both follow
+ * from the entries, so their rows are written only now and then, and a load replays the entries that came since.
+ */
+import { isStoreLog } from '../machine/stores.ts';
+import { assert } from '../base/assert.ts';
+import { copyOf } from '../base/bytes.ts';
+import { varintSize } from '../machine/bytes.ts';
+import { decodeEntry } from '../machine/entry.ts';
+import { Sessions } from '../machine/sessions.ts';
+import type { SessionLimits } from '../machine/sessions.ts';
+import { Damage } from './damage.ts';
+import { DIGEST_OF_NOTHING, DigestChain } from './digest.ts';
+import type { CheckpointSpacing, Hash } from './digest.ts';
+import { storedBatches } from './entries.ts';
+import { keys, KINDS } from './keys.ts';
+import type { Progress } from './progress.ts';
+import { outcomeCode, usualOutcome } from './record.ts';
+import type { StoredBatch } from './record.ts';
+import type { Rows } from './rows.ts';
+
+export interface LoadOptions {
+  readonly newHash: () => Hash;
+  readonly checkpoints: CheckpointSpacing;
+  readonly sessions: SessionLimits | undefined;
+}
+
+/** Without its row, the commands of a session would be refused, although they were acknowledged. */
+export const SESSIONS_DAMAGED = 'lacks rows of sessions, or has too many';
+
+/** A load pauses after this many bytes of entries. */
+const STEP_BYTES = 2 * 1024 * 1024;
+
+export class LoadedLog {
+  readonly sessions: Sessions;
+  readonly chain: DigestChain;
+  /** Bytes of the entries that a load would replay. */
+  unsavedBytes = 0;
+  /** Clients that have a row, and whose sessions have expired since it was written. */
+  readonly #expired = new Set<string>();
+
+  private constructor(sessions: Sessions, chain: DigestChain, log: Progress) {
+    this.sessions = sessions;
+    this.chain = chain;
+    sessions.notesSums = !isStoreLog(log.name);
+    sessions.onExpired = (client, number) => {
+      if (number < log.saved) this.#expired.add(client);
+    };
+  }
+
+  /** Throws `Damage`. Nothing may be applied to the log meanwhile. */
+  static *load(
+    rows: Rows,
+    log: Progress,
+    { newHash, checkpoints, sessions: limits }: LoadOptions,
+  ): Generator<void, LoadedLog> {
+    const { name, number, checkpoint, saved, next } = log;
+    const digest =
+      checkpoint === 0 ? DIGEST_OF_NOTHING : rows.get(keys.checkpoint(number, checkpoint, checkpoints.slots));
+    if (digest?.length !== DIGEST_OF_NOTHING.length) throw new Damage(name, `has no digest at slot ${checkpoint}`);
+    const sessionRows: Uint8Array[] = [];
+    yield* rows.scan(...keys.ofLog(KINDS.session, number), ({ value }) => sessionRows.push(copyOf(value)));
+    const sessions = yield* Sessions.fromRowsInSteps(saved, log.expired, sessionRows, limits);
+    if (sessions.size !== (log.sessions ??= sessions.size)) throw new Damage(name, SESSIONS_DAMAGED);
+    const loaded = new LoadedLog(sessions, new DigestChain(newHash, digest), log);
+    for (let slot = Math.min(saved, checkpoint); slot < next;) {
+      slot = loaded.#replayFrom(rows, log, slot);
+      if (slot < next) yield;
+    }
+    return loaded;
+  }
+
+  /** Writes the rows of the sessions that were used since the last time. Every change of a session counts as a use. */
+  saveSessions(rows: Rows, log: Progress): void {
+    const { sessions } = this;
+    for (const client of this.#expired) rows.put(keys.session(log.number, client), undefined);
+    for (const client of sessions.usedSince(log.saved))
+      rows.put(keys.session(log.number, client), sessions.exportSession(client));
+    this.#expired.clear();
+    this.unsavedBytes = 0;
+    [log.saved, log.expired, log.sessions] = [sessions.next, sessions.expired, sessions.size];
+  }
+
+  /** Replays one step's worth of batches, and returns the slot after them. */
+  #replayFrom(rows: Rows, log: Progress, from: number): number {
+    let bytes = 0;
+    for (const stored of storedBatches(rows, log, from, log.next)) {
+      this.#replay(log, stored);
+      if ((bytes += stored.batch.bytes.length) >= STEP_BYTES) return stored.first + stored.batch.count;
+    }
+    return log.next;
+  }
+
+  #replay({ name, saved, checkpoint }: Progress, { first, batch, exceptions }: StoredBatch): void {
+    let at = 0;
+    for (const [position, bytes] of batch.values().entries()) {
+      const [slot, entry] = [first + position, decodeEntry(bytes)];
+      const stored = exceptions.get(position) ?? usualOutcome(slot, entry);
+      if (slot >= checkpoint) this.chain.add(batch.bytes, at, at + framedSize(bytes), outcomeCode(stored));
+      at += framedSize(bytes);
+      if (slot < saved) continue;
+      this.unsavedBytes += bytes.length;
+      const now = this.sessions.apply(slot, entry);
+      const why = (): string =>
+        `log "${name}", slot ${slot} was stored as ${stored.kind} and is ${now.kind} when applied again`;
+      assert(outcomeCode(now) === outcomeCode(stored), 'R11', why);
+    }
+    this.chain.hashPending();
+  }
+}
+
+/** The bytes that an entry takes in a batch. */
+export function framedSize(entry: Uint8Array): number {
+  return 1 + varintSize(entry.length) + entry.length;
+}

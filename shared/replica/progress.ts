@@ -1,0 +1,67 @@
+/** The row that names a log and says how far it is. It is saved in the same transaction as the rows that it describes. */
+import { decodeText } from '../base/text.ts';
+import { ByteReader, ByteWriter } from '../machine/bytes.ts';
+import { encodeText } from '../machine/json.ts';
+import { RowSum } from '../machine/row-sum.ts';
+import type { SumVersion } from '../machine/row-sum.ts';
+
+export interface Progress {
+  readonly name: string;
+  /** The log's number in this replica. A copy that replaces the log gets a new one. */
+  readonly number: number;
+  /** The entries from `first` up to `next` can be read. */
+  first: number;
+  next: number;
+  /** Bytes of the stored entries. It is NaN in a row of format 1, until the replica has counted them. */
+  bytes: number;
+  /** The session rows are as of this slot. A load replays the later entries. */
+  saved: number;
+  /** The greatest number of an expired session, and the number of session rows. A row of format 1 lacks the latter. */
+  expired: number;
+  sessions: number | undefined;
+  /** The slot of the last checkpoint. A load hashes the later entries again. */
+  checkpoint: number;
+  /** Whether checkpoints come by bytes as well as by slots. */
+  hasByteCheckpoints: boolean;
+  /** The fingerprint of the rows of the state machine or store. */
+  sum: RowSum;
+  /** An estimate of the memory for the store's index, so that a learner knows it before it loads the store. */
+  indexBytes: number;
+  /** The learner whose state this is a copy of, until other learners have confirmed it; otherwise 0. */
+  source: number;
+}
+
+export function newProgress(name: string, number: number): Progress {
+  const sessions = { saved: 0, expired: -1, sessions: 0 };
+  const state = { checkpoint: 0, hasByteCheckpoints: false, sum: new RowSum(1), indexBytes: 0, source: 0 };
+  return { name, number, first: 0, next: 0, bytes: 0, ...sessions, ...state };
+}
+
+export function encodeProgress(progress: Progress): Uint8Array {
+  const { next, saved, expired, first, sum, bytes, sessions, checkpoint, hasByteCheckpoints, indexBytes, source } =
+    progress;
+  const name = encodeText(progress.name);
+  const to = new ByteWriter(name.length + 64).varint(name.length).raw(name);
+  for (const number of [next, saved, expired + 1, first, sum.high, sum.low, bytes]) to.varint(number);
+  if (sessions === undefined) return to.done();
+  for (const number of [sessions, sum.version, checkpoint, Number(hasByteCheckpoints), indexBytes, source])
+    to.varint(number);
+  return to.done();
+}
+
+/** Returns undefined for a damaged row. Each format has added numbers at the end, so a shorter row gets defaults for those. */
+export function decodeProgress(number: number, row: Uint8Array, blockSlots: number): Progress | undefined {
+  try {
+    const from = new ByteReader(row, 'the progress of a log');
+    const name = decodeText(from.raw(from.varint()));
+    const [next, saved, expired] = [from.varint(), from.varint(), from.varint() - 1];
+    const later: number[] = [];
+    while (!from.ended) later.push(from.varint());
+    const [first = 0, high, low, bytes = NaN, sessions, version = 1, checkpoint = next - (next % blockSlots)] = later;
+    const [byBytes, indexBytes = 0, source = 0] = later.slice(7);
+    const state = { checkpoint, hasByteCheckpoints: byBytes === 1, sum: new RowSum(version as SumVersion, high, low) };
+    return { name, number, first, next, bytes, saved, expired, sessions, ...state, indexBytes, source };
+  } catch {
+    return undefined;
+  }
+}

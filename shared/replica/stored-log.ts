@@ -1,0 +1,392 @@
+/**
+ * One log in a replica. An entry is applied in memory and can be read at once; the next save brings it to the disk. A fault, such as
+ * an entry that cannot be applied or a damaged row, stops this log and no other. A stopped log never goes on: a copy replaces it.
+ */
+import { assert } from '../base/assert.ts';
+import { Batch } from '../base/batch.ts';
+import { messageOf, shortened, SynodError } from '../base/errors.ts';
+import { isProbeLog } from '../base/limits.ts';
+import { atOnce } from '../kv/steps.ts';
+import { decodeEntry } from '../machine/entry.ts';
+import type { Entry } from '../machine/entry.ts';
+import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
+import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
+import type { Applied } from '../machine/sessions.ts';
+import type { MachineOf } from '../machine/state-machine.ts';
+import { isStoreLog } from '../machine/stores.ts';
+import { Damage, ReplicaDamage, stoppedError, supersedes, TooLarge } from './damage.ts';
+import { removeOldBatches } from './entries.ts';
+import { keys, KINDS } from './keys.ts';
+import { framedSize, LoadedLog } from './loaded-log.ts';
+import type { LoadOptions } from './loaded-log.ts';
+import type { Progress } from './progress.ts';
+import { encodeRecord, isUnusual, outcomeCode } from './record.ts';
+import type { Rows } from './rows.ts';
+import type { Saver } from './saver.ts';
+import type { SessionCache } from './session-cache.ts';
+import { StoredMachine, verifyMachineRows } from './stored-machine.ts';
+import { StoredStore } from './stored-store.ts';
+import type { StoreOptions } from './stored-store.ts';
+import type { ChosenBatch, CommandResult, LogProgress, ReplicaEvent, Stopped } from './types.ts';
+
+/** What all logs of a replica share. */
+export interface LogContext extends LoadOptions, StoreOptions {
+  readonly rows: Rows;
+  readonly saver: Saver;
+  readonly cache: SessionCache;
+  readonly machineOf: MachineOf;
+  readonly commandBytesMax: number;
+  /** Session rows are written after this many slots. More means fewer writes, and a longer load. */
+  readonly saveSlots: number;
+  /** The logs that have rows which nobody needs any more. */
+  readonly untidy: Set<StoredLog>;
+  readonly emit: (event: ReplicaEvent) => void;
+}
+
+/** Session rows are also written after this many bytes of entries, and a batch pauses after its commands have written as many. */
+const STEP_BYTES = 4 * 1024 * 1024;
+/** Checkpoints stay for this many slots after their entries have gone, so that a learner which is behind can still be compared. */
+const CHECKPOINTS_KEPT_SLOTS = 100_000;
+
+export class StoredLog {
+  readonly progress: Progress;
+  readonly machine: StoredMachine | undefined;
+  readonly store: StoredStore | undefined;
+  /** All slots below are durable. */
+  held: number;
+  /** A start finds the reason again, if there still is one: a newer version may be able to continue. */
+  stopped: Stopped | undefined;
+  /** Whether a load has just read the rows of the store, so that the next check need not. */
+  isFreshlyLoaded = false;
+  readonly #context: LogContext;
+  #loaded: LoadedLog | undefined;
+  #loading: Generator<void, void> | undefined;
+  /** While a command is under way, the session table has counted it already. This is the table's fingerprint from before. */
+  #beforeCommand: Uint8Array | undefined;
+  /** The digest at the end of the log. It outlasts the session table, which may be slow to load. */
+  #endDigest: Uint8Array | undefined;
+  #isClosed = false;
+
+  constructor(progress: Progress, context: LogContext) {
+    const { rows, machineOf, commandBytesMax } = context;
+    const machine = machineOf(progress.name);
+    this.progress = progress;
+    this.held = progress.next;
+    this.#context = context;
+    this.machine = machine && new StoredMachine(machine, rows, progress, commandBytesMax);
+    this.store = isStoreLog(progress.name) ? new StoredStore(rows, progress, context) : undefined;
+  }
+
+  /** Slots that can no longer be read do not count. Nothing of a damaged log is held, because no learner could copy it (R16). */
+  get status(): LogProgress {
+    const { name, first, bytes, next, source } = this.progress;
+    const end = this.stopped?.slot ?? Infinity;
+    const held = this.stopped?.isDamaged === true ? 0 : Math.min(this.held, end);
+    return { log: name, first, bytes, next: Math.min(next, end), held, source };
+  }
+
+  /** Whether the effect of its entries is in rows, also if this learner lacks the module of the state machine. */
+  get hasRows(): boolean {
+    return this.machine !== undefined || this.progress.name.startsWith(MACHINE_LOG_PREFIX);
+  }
+
+  get isInCommand(): boolean {
+    return this.#beforeCommand !== undefined;
+  }
+
+  // ── loading ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** The session table and the digest, if they are in memory. */
+  get loaded(): LoadedLog | undefined {
+    return this.#loaded;
+  }
+
+  /** Brings the session table into memory, with pauses. Damage stops the log. Several callers may share the work. */
+  *load(): Generator<void, void> {
+    const { cache } = this.#context;
+    while (this.#loaded === undefined && !this.#isClosed && this.stopped?.isDamaged !== true) {
+      const own = (this.#loading ??= this.#loadSessions());
+      // The first step is all that most logs need. After it, a plain log finishes the load that has paused before it does its own.
+      if (own.next().done === true) return;
+      while (!this.hasRows && this.#loading === own && (cache.pausedLoad ??= own) !== own) {
+        if (cache.pausedLoad.next().done === true) cache.pausedLoad = undefined;
+        yield;
+      }
+      yield;
+    }
+  }
+
+  /** Loads it without pauses if need be. Throws if the log is damaged. */
+  requireLoaded(): LoadedLog {
+    if (this.#loaded === undefined) atOnce((this.#loading ??= this.#loadSessions()));
+    if (this.#loaded === undefined) throw stoppedError(this.stopped as Stopped);
+    return this.#loaded;
+  }
+
+  unload(): void {
+    if (this.isInCommand || this.#loaded === undefined) return;
+    if (this.progress.bytes > STEP_BYTES / 4) this.#endDigest = this.digest();
+    this.#dropSessions();
+  }
+
+  *#loadSessions(): Generator<void, void> {
+    const { rows, cache } = this.#context;
+    try {
+      this.#loaded = yield* LoadedLog.load(rows, this.progress, this.#context);
+      cache.touch(this, this.#loaded.sessions.bytes);
+    } catch (error) {
+      this.#loading = undefined;
+      this.#stopForDamage(error);
+    }
+    this.#loading = undefined;
+  }
+
+  #dropSessions(): void {
+    this.#loading?.return();
+    this.#loaded = this.#loading = this.#beforeCommand = undefined;
+    this.#context.cache.forget(this);
+  }
+
+  /** Builds the index of its store, with pauses. Damage stops the log. One call at a time. */
+  *loadStore(): Generator<void, void> {
+    if (this.store?.needsLoad !== true || this.#isOver) return;
+    try {
+      yield* this.#untilOver(this.store.load());
+      this.isFreshlyLoaded = true;
+    } catch (error) {
+      this.#stopForDamage(error);
+    }
+  }
+
+  // ── applying ───────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Applies a batch up to the first entry that cannot be applied, so that all learners stop at the same slot in the same state (R11). */
+  *apply({ first, ballot, batch: given }: ChosenBatch): Generator<void, void> {
+    if (this.#loaded === undefined) yield* this.load();
+    if (this.#isOver) return;
+    const { rows, saver, cache, emit, saveSlots } = this.#context;
+    const [log, loaded] = [this.progress, this.requireLoaded()];
+    assert(first === log.next, 'R11', () => `log "${log.name}" goes on at slot ${log.next}, not ${first}`);
+    const values = given.values();
+    // A length can be encoded in more bytes than necessary, which must not affect the digest.
+    const batch =
+      values.reduce((sum, value) => sum + framedSize(value), 0) === given.bytes.length ? given : Batch.of(values);
+    let [slot, at, pauseAt] = [first, 0, rows.writtenBytes + STEP_BYTES];
+    let exceptions = new Map<number, Applied>();
+    // A save may come at any pause, so the entries that are applied by then are recorded first.
+    const record = (): void => {
+      if (slot === log.next) return;
+      const bytes = encodeRecord(ballot, batch.slice(log.next - first, slot - first), exceptions);
+      rows.put(keys.batch(log.number, log.next), bytes);
+      [log.next, log.bytes, exceptions] = [slot, log.bytes + bytes.length, new Map<number, Applied>()];
+      saver.touch(this);
+    };
+    this.#endDigest = undefined;
+    try {
+      for (const bytes of values) {
+        const entry = readEntry(log.name, slot, bytes);
+        if (this.machine ?? this.store) this.#beforeCommand = loaded.sessions.fingerprint();
+        const applied = loaded.sessions.apply(slot, entry);
+        const work = this.#workFor(entry, applied, rows.writtenBytes >= pauseAt);
+        let step = work?.next();
+        for (; step?.done === false; step = work?.next()) {
+          record();
+          yield;
+          if (this.#isOver) return;
+          pauseAt = rows.writtenBytes + STEP_BYTES;
+        }
+        this.#beforeCommand = undefined;
+        if (isUnusual(slot, applied)) exceptions.set(slot - log.next, applied);
+        loaded.chain.add(batch.bytes, at, (at += framedSize(bytes)), outcomeCode(applied));
+        this.#checkpointIfDue(loaded, ++slot);
+        if (entry.kind === 'command' && step?.value !== undefined)
+          emit({ kind: 'result', log: log.name, slot: slot - 1, command: entry, result: step.value });
+        if (this.#isOver) break;
+      }
+    } catch (error) {
+      record();
+      return this.#stopInEntry(slot, error);
+    }
+    record();
+    if (this.#isOver) return;
+    loaded.chain.hashPending();
+    loaded.unsavedBytes += batch.bytes.length;
+    if (log.next - log.saved >= saveSlots || loaded.unsavedBytes >= STEP_BYTES) loaded.saveSessions(rows, log);
+    cache.touch(this, loaded.sessions.bytes);
+  }
+
+  /** What an entry means beyond the session table. */
+  #workFor(
+    entry: Entry,
+    { kind }: Applied,
+    mustPause: boolean,
+  ): Generator<void, CommandResult | undefined> | undefined {
+    const log = this.progress;
+    const runner = this.machine ?? this.store;
+    if (entry.kind === 'open-session') {
+      log.hasByteCheckpoints ||= entry.beginsByteCheckpoints === true;
+      if (runner !== undefined && entry.beginsFingerprint === true && log.sum.version === 1) return this.#renewSum();
+    }
+    if (runner === undefined || entry.kind !== 'command' || kind !== 'applied') return undefined;
+    return mustPause ? afterPause<CommandResult | undefined>(runner.apply(entry.payload)) : runner.apply(entry.payload);
+  }
+
+  *#renewSum(): Generator<void, undefined> {
+    const renewed = new RowSum(2);
+    yield* verifyMachineRows(this.#context.rows, this.progress, renewed);
+    this.progress.sum = renewed;
+  }
+
+  #checkpointIfDue({ chain, sessions }: LoadedLog, slot: number): void {
+    const { rows, checkpoints } = this.#context;
+    const log = this.progress;
+    if (slot % checkpoints.slots !== 0 && !(log.hasByteCheckpoints && chain.bytes >= checkpoints.bytes)) return;
+    const digest = chain.checkpoint(this.#withRowSum(sessions.fingerprint()));
+    rows.put(keys.checkpoint(log.number, slot, checkpoints.slots), digest);
+    log.checkpoint = slot;
+  }
+
+  // ── digests ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Whether `digest` is at hand without a load. */
+  get hasDigest(): boolean {
+    return this.#loaded !== undefined || this.#endDigest !== undefined;
+  }
+
+  /** The digest over all applied slots. Throws if the log is damaged. */
+  digest(): Uint8Array {
+    if (this.#endDigest !== undefined) return this.#endDigest;
+    const { chain, sessions } = this.requireLoaded();
+    return chain.digest(this.#withRowSum(this.#beforeCommand ?? sessions.fingerprint()));
+  }
+
+  #withRowSum(ofSessions: Uint8Array): Uint8Array {
+    return this.hasRows ? Buffer.concat([ofSessions, this.progress.sum.bytes()]) : ofSessions;
+  }
+
+  // ── dropping old entries ───────────────────────────────────────────────────────────────────────────────────────────
+
+  /**
+   * Drops the entries below a slot, and then the oldest until at most `bytesMax` are left, but none from `upTo` on. What a load needs
+   * stays. Returns false if more could go once the log is loaded.
+   */
+  keep(below: number, bytesMax: number, upTo: number, rowsMax: number): boolean {
+    const { rows, saver, untidy } = this.#context;
+    const log = this.progress;
+    const wanted = Math.min(log.bytes > bytesMax ? Infinity : below, upTo, log.checkpoint);
+    if (wanted <= log.first) return true;
+    if (wanted > log.saved && !this.isInCommand) this.#loaded?.saveSessions(rows, log);
+    const possible = Math.min(wanted, log.saved);
+    log.first = Math.max(log.first, Math.min(below, possible));
+    removeOldBatches(rows, log, possible, bytesMax, rowsMax);
+    untidy.add(this);
+    saver.touch(this);
+    return possible === wanted;
+  }
+
+  /** Removes up to `rowsMax` rows that nobody needs any more, and returns how many. */
+  tidy(rowsMax: number): number {
+    const { rows, saver, checkpoints } = this.#context;
+    const { number, first, checkpoint, sum } = this.progress;
+    let removed = removeOldBatches(rows, this.progress, 0, Infinity, rowsMax);
+    if (removed > 0) saver.touch(this);
+    const oldest = Math.max(0, Math.min(first, checkpoint - CHECKPOINTS_KEPT_SLOTS));
+    const [from, below] = [0, oldest].map((slot) => keys.checkpoint(number, slot, checkpoints.slots));
+    removed += rows.remove([from as Uint8Array, below as Uint8Array], rowsMax - removed);
+    // A store that was converted leaves the rows of its old layout behind.
+    return sum.version === STORE_SUM
+      ? removed + rows.remove(keys.ofLog(KINDS.machine, number), rowsMax - removed)
+      : removed;
+  }
+
+  // ── faults ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Takes an error from reading the log's rows, and returns the one for the caller. Damage stops the log, unless the log can drop it. */
+  onReadError(error: unknown): unknown {
+    if (this.#isClosed || !(error instanceof Damage || error instanceof ReplicaDamage)) return error;
+    if (error instanceof ReplicaDamage || !this.#dropDamagedEntries(error.below))
+      return stoppedError(this.#stopForDamage(error));
+    const what = `old entries of log "${this.progress.name}" were damaged at this learner`;
+    return new SynodError('UNAVAILABLE', `${what}, so it dropped those below slot ${error.below}. Try again`);
+  }
+
+  /** The first reason counts, unless a later one `supersedes` it. All slots below `slot` can still be read. */
+  stop(reason: string, isDamaged = false, slot = this.progress.next): Stopped {
+    const stopped = { log: this.progress.name, slot, reason, isDamaged };
+    if (this.stopped === undefined || supersedes(stopped, this.stopped)) this.stopped = stopped;
+    this.#free();
+    this.#context.emit({ kind: 'stopped', stopped: this.stopped });
+    return this.stopped;
+  }
+
+  /** The log was ended or replaced. Work that is under way ends at its next step. */
+  close(): void {
+    this.#isClosed = true;
+    this.#context.untidy.delete(this);
+    this.#free();
+  }
+
+  get #isOver(): boolean {
+    return this.#isClosed || this.stopped !== undefined;
+  }
+
+  /** The session table may have counted a command that did not end, and the index may hold a part of it. The rows do not. */
+  #free(): void {
+    this.#dropSessions();
+    this.store?.close();
+  }
+
+  *#untilOver(steps: Generator<void, void>): Generator<void, void> {
+    while (!this.#isOver && steps.next().done !== true) yield;
+  }
+
+  /** The rows of a state machine say all that its entries said, and nobody reads old probes. No other learner may have the entries. */
+  #dropDamagedEntries(below: number): boolean {
+    const log = this.progress;
+    if (below <= log.first) return true;
+    if (this.stopped?.isDamaged === true || below > log.checkpoint || !(this.hasRows || isProbeLog(log.name)))
+      return false;
+    if (below > log.saved) atOnce(this.load());
+    if (this.status.held === 0 && this.stopped !== undefined) return false;
+    if (!this.keep(below, Infinity, Infinity, 0)) return false;
+    this.#context.emit({ kind: 'dropped', log: log.name, below });
+    return true;
+  }
+
+  #stopForDamage(error: unknown): Stopped {
+    if (error instanceof ReplicaDamage) this.#context.saver.fail(error);
+    const damage =
+      error instanceof Damage ? error : new Damage(this.progress.name, `cannot be read: ${messageOf(error)}`);
+    return this.stop(damage.message, true, damage.slot);
+  }
+
+  #stopInEntry(slot: number, error: unknown): void {
+    if (error instanceof Damage || error instanceof ReplicaDamage) return void this.#stopForDamage(error);
+    if (error instanceof UnknownEntry) return void this.stop(error.message);
+    // The error of a module may quote the whole command.
+    const what = shortened(`slot ${slot} of log "${this.progress.name}" cannot be applied: ${messageOf(error)}`, 800);
+    const bug =
+      'This is a bug in Synod, in a member that sent the value, or in the state machine if the log has one of yours';
+    this.stop(error instanceof TooLarge ? what : `${what}. ${bug}: keep the learner's log file for the bug report`);
+  }
+}
+
+/** No learner of this version can apply the entry. */
+class UnknownEntry extends Error {}
+
+function readEntry(log: string, slot: number, bytes: Uint8Array): Entry {
+  let why: string;
+  try {
+    const entry = decodeEntry(bytes);
+    if (entry.kind !== 'unknown') return entry;
+    why = `an entry of kind ${entry.number}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
+  } catch (error) {
+    why = `${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/run/alerts.md#synodlogstopped`;
+  }
+  throw new UnknownEntry(`slot ${slot} of log "${log}" holds ${why}`);
+}
+
+function* afterPause<T>(steps: Generator<void, T>): Generator<void, T> {
+  yield;
+  return yield* steps;
+}
