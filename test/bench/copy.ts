@@ -1,6 +1,6 @@
 /**
  * How long does a learner with an empty disk take until it has the state of a log, by applying all commands, and by a copy of the rows?
- * Two stores on one disk, without processes and network: what is measured is the work, which a slow network makes longer.
+ * Two replicas on one disk, without processes and network: what is measured is the work, which a slow network makes longer.
  */
 import { join } from 'node:path';
 import { Batch } from '../../shared/base/batch.ts';
@@ -8,7 +8,7 @@ import { counters } from '../../shared/machine/counters.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry } from '../../shared/machine/entry.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
-import { COPY_LIMITS } from '../../services/learner/copy/copying.ts';
+import { COPY_LIMITS } from '../../services/learner/copy/taking.ts';
 import { openReplica } from '../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../shared/replica/copies.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
@@ -39,12 +39,14 @@ export async function measureCopy(folder: string, commands: number, say: (line: 
   const copySeconds = await timed(async () => {
     const source = from.copyOut(LOG);
     const target = to.copyIn(source.header);
-    for (const part of inParts(source.rows, COPY_LIMITS.partBytes)) {
+    for (const part of inParts(source.rows(), COPY_LIMITS.partBytes)) {
       for (const { key, value } of part) bytes += key.length + value.length;
-      await target.add(part);
+      target.add(part);
+      await to.save();
     }
-    await target.finish();
-    target.close();
+    for (const _pause of to.complete(target));
+    to.adopt(target);
+    await to.save();
     source.close();
   });
   await Promise.all([from.close(), to.close()]);

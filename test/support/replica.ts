@@ -13,9 +13,12 @@ export function onEvent<K extends ReplicaEvent['kind']>(
   });
 }
 
+/** Listens to the results of state machines. Those of stores are no bytes, and are left out. */
 export function onResult(
   store: Replica,
   listener: (log: string, slot: number, command: Command, result: Uint8Array) => unknown,
 ): void {
-  onEvent(store, 'result', ({ log, slot, command, result }) => listener(log, slot, command, result));
+  onEvent(store, 'result', ({ log, slot, command, result }) => {
+    if (result instanceof Uint8Array) listener(log, slot, command, result);
+  });
 }

@@ -6,10 +6,10 @@ import { decodeEntry } from '../../shared/machine/entry.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import { formatBallot } from '../../shared/paxos/ballot.ts';
 import { readFolder } from '../../shared/process/disk.ts';
-import { LmdbRows } from '../../shared/replica/lmdb/rows.ts';
-import { readLogs } from '../../shared/replica/head.ts';
+import { readReplica } from '../../shared/replica/lmdb/open.ts';
+import { UNSCANNED } from '../../shared/replica/lmdb/scannable.ts';
 import { decodeRecord } from '../../shared/wire/codec/record.ts';
-import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { Command } from '../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 
 export interface Unapplied {
   /** Of the chosen commands, ascending, each once. */
@@ -53,10 +53,10 @@ export async function unappliedIn(data: string): Promise<Unapplied> {
 }
 
 async function positionsIn(folder: string): Promise<Map<string, number>> {
-  const rows = new LmdbRows({ folder, isReadOnly: true });
+  const replica = await readReplica(folder, [UNSCANNED]);
   try {
-    return new Map([...readLogs(rows).logs].map(([log, { next }]) => [log, next]));
+    return new Map(Array.from(replica.logs(), ({ log, next }) => [log, next]));
   } finally {
-    await rows.close();
+    await replica.close();
   }
 }
