@@ -1,34 +1,44 @@
 /** A learner's data in memory, and followers that keep a backup of it in a folder, one round at a time. */
 import { createHash } from 'node:crypto';
+import { majority } from '../../shared/paxos/quorum/quorum.ts';
+import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Request } from '../../shared/kv/command.ts';
+import { Learner as PaxosLearner } from '../../shared/paxos/learner.ts';
+import { FollowedLogs } from '../../services/learner/followed-logs.ts';
+import type { FollowedLog } from '../../services/learner/followed-log.ts';
 import { Follower } from '../../services/backup/follower.ts';
 import type { FollowerSettings } from '../../services/backup/follower.ts';
 import type { Learner } from '../../services/backup/learner.ts';
-import { COPY_LIMITS } from '../../services/learner/copy/copying.ts';
+import { COPY_LIMITS } from '../../services/learner/copy/taking.ts';
 import { CopySource } from '../../services/learner/copy/source.ts';
-import { StoppedLogs } from '../../services/learner/stopped.ts';
-import { Waiting } from '../../services/learner/waiting.ts';
 import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import type { Target } from '../../shared/backup/target.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
-import { readHead } from '../../shared/kv/head.ts';
-import { storeLog, withStores } from '../../shared/kv/log.ts';
-import { STORE_VERSION } from '../../shared/kv/machine.ts';
+import { storeLog } from '../../shared/kv/log.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
 import { machineLog, MACHINES, machinesByLog } from '../../shared/machine/machines.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
-import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
-import type { DeepPartial } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from './manual-clock.ts';
 import { silentLog } from './silent-log.ts';
+import { commandOf } from './store.ts';
+import type { TestCommand } from './store.ts';
 
 export const STORE = storeLog(1);
 export const BEGIN = Date.parse('2027-01-05T09:00:00Z');
 
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
 const CLIENT = 'c'.repeat(32);
+
+/** The states of a replica's logs, for tests that have no whole learner. */
+export function followedLogs(
+  replica: Replica,
+  onStopChanged: (log: FollowedLog) => void = () => undefined,
+): FollowedLogs {
+  return new FollowedLogs(replica, new PaxosLearner(majority(3), 0), silentLog, onStopChanged);
+}
 
 export class Followed {
   readonly store: Replica;
@@ -41,22 +51,24 @@ export class Followed {
   readonly #source: CopySource;
 
   private constructor(store: Replica) {
-    const clock = this.#clock;
     const scheduler = new Scheduler({ now: () => 0, nextTick: setImmediate });
-    const ports = { clock, scheduler, onDamage: () => undefined, isLost: () => false };
-    const stopped = new StoppedLogs(silentLog, new Waiting(clock));
+    const giver = {
+      ...{ replica: store, followed: followedLogs(store), scheduler, copyLimits: COPY_LIMITS },
+      newHash: () => createHash('sha256'),
+      missing: { isLost: () => false },
+    };
     this.store = store;
-    this.#source = new CopySource(store, stopped, () => createHash('sha256'), COPY_LIMITS, ports);
+    this.#source = new CopySource(giver, this.#clock);
   }
 
   static async open(): Promise<Followed> {
     const identity = { cluster: 'followed', learner: '1', disk: 'ab' };
-    const machineOf = withStores(machinesByLog(MACHINES));
+    const machineOf = machinesByLog(MACHINES);
     return new Followed(await openMemoryReplica(new MemoryDisk(), { identity, machineOf }));
   }
 
   get revision(): number {
-    return this.store.view(STORE, readHead).revision;
+    return this.store.storeRevision(STORE);
   }
 
   /** Has these values chosen, as one batch. */
@@ -78,8 +90,8 @@ export class Followed {
     for (const log of [...this.store.names()]) if (this.store.isEnded(log)) this.store.end(log);
   }
 
-  command(command: DeepPartial<Command>, log = STORE): void {
-    this.append(log, Command.encode(Command.fromPartial({ version: STORE_VERSION, ...command })).finish());
+  command(command: TestCommand, log = STORE): void {
+    this.append(log, commandOf(command));
   }
 
   /** One command with a put for each key. */
@@ -124,8 +136,7 @@ export class Followed {
   }
 }
 
-export function putOf(key: string, lease = 0n) {
-  return {
-    request: { $case: 'put', value: { key: Buffer.from(key), value: Buffer.from(`of ${key}`), lease } },
-  } as const;
+export function putOf(key: string, lease = 0n): Request {
+  const value = PutRequest.fromPartial({ key: Buffer.from(key), value: Buffer.from(`of ${key}`), lease });
+  return { request: { $case: 'put', value } };
 }

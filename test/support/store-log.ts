@@ -2,17 +2,16 @@
  * A log of a store that several learners apply, in memory. Whatever is proposed is chosen: there is no consensus, but there are delays. Each
  * learner has the store and the waiting readers of a real one.
  */
-import { STORE_VERSION } from '../../shared/kv/machine.ts';
+import type { Outcome } from '../../shared/kv/apply.ts';
+import type { CommandResult } from '../../shared/replica/types.ts';
+import type { FollowedLogs } from '../../services/learner/followed-logs.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Result } from '../../services/learner/replicated-log.ts';
-import { StoppedLogs } from '../../services/learner/stopped.ts';
 import { Waiting } from '../../services/learner/waiting.ts';
 import { StoreNode } from '../../services/learner/etcd/node.ts';
 import { nodeCryptography } from '../../services/learner/etcd/grpc/cryptography.ts';
-import { SNAPSHOTS_MAX } from '../../services/learner/etcd/reads.ts';
 import { Secrets } from '../../services/learner/etcd/secrets.ts';
-import { Semaphore } from '../../services/learner/etcd/semaphore.ts';
 import { ServedStore } from '../../services/learner/etcd/served-store.ts';
 import type { Identity, ServedPorts, StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import { Budget } from '../../shared/base/budget.ts';
@@ -21,10 +20,10 @@ import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
-import { storeLog, withStores } from '../../shared/kv/log.ts';
+import { storeLog } from '../../shared/kv/log.ts';
 import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
+import { followedLogs } from './followed.ts';
 import { silentLog } from './silent-log.ts';
-import { onResult } from './replica.ts';
 
 const LOG = storeLog(1);
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
@@ -43,7 +42,6 @@ export function servedStore(
     {
       secrets: new Secrets(nodeCryptography),
       watchMemory: new Budget('watches', 2 ** 28, silentLog, node.ports.clock),
-      unixMs: Date.now,
       deafness: () => undefined,
       isBehindOthers: () => false,
       ...ports,
@@ -54,8 +52,6 @@ export function servedStore(
 export class StoreLog {
   /** Bytes of `Memory.answers` at the learners that join. */
   answersMax = 2 ** 28;
-  /** See `StoreNodePorts`. */
-  markAbove: number | undefined;
   readonly clock: Clock;
   /** Until a proposal is chosen, and until each learner applies it. Milliseconds; 0: at once. */
   readonly delayMs: () => number;
@@ -72,11 +68,11 @@ export class StoreLog {
   /** A learner that starts with an empty disk. */
   async join(id: number): Promise<StoreLearner> {
     const identity = { cluster: 'test', learner: String(id), disk: 'ab' };
-    const store = await openMemoryReplica(new MemoryDisk(), { identity, machineOf: withStores(() => undefined) });
+    const replica = await openMemoryReplica(new MemoryDisk(), { identity });
     const client = this.learners.length.toString(16).padStart(32, '0');
     const session = this.entries.length;
     this.entries.push(encodeEntry({ kind: 'open-session', client }));
-    const learner = new StoreLearner(this, id, store, { client, session });
+    const learner = new StoreLearner(this, id, replica, { client, session });
     this.learners.push(learner);
     for (const each of this.learners) each.apply();
     return learner;
@@ -100,26 +96,25 @@ export class StoreLog {
 
 export class StoreLearner {
   readonly id: number;
-  readonly store: Replica;
+  readonly replica: Replica;
   /** Those who wait for their commands, by sequence number. */
   readonly #callers = new Map<number, (result: Result) => void>();
   readonly waiting: Waiting;
-  readonly stopped: StoppedLogs;
+  readonly followed: FollowedLogs;
   readonly node: StoreNode;
   readonly #log: StoreLog;
   readonly #session: { readonly client: string; readonly session: number };
   #sequence = 0;
 
-  constructor(log: StoreLog, id: number, store: Replica, session: { client: string; session: number }) {
+  constructor(log: StoreLog, id: number, replica: Replica, session: { client: string; session: number }) {
     this.id = id;
-    this.store = store;
+    this.replica = replica;
     this.#log = log;
     this.#session = session;
     this.waiting = new Waiting(log.clock);
-    this.stopped = new StoppedLogs(silentLog, this.waiting);
+    this.followed = followedLogs(replica, ({ name }) => this.waiting.stopped(name));
     this.node = new StoreNode(LOG, id, {
-      version: () => STORE_VERSION,
-      markAbove: log.markAbove,
+      unixMs: Date.now,
       clock: log.clock,
       soon: (callback) => {
         setImmediate(callback);
@@ -127,23 +122,25 @@ export class StoreLearner {
       timing: DEFAULT_TIMING,
       scheduler: new Scheduler({ now: () => performance.now(), nextTick: setImmediate }),
       answers: new Budget('answers', log.answersMax, silentLog, log.clock),
-      snapshots: new Semaphore(SNAPSHOTS_MAX),
       replicated: {
-        execute: (command) => this.#propose(command),
+        execute: (command, _deadline, onApplied) => this.#propose(command, onApplied),
         barrier: async () => void (await this.barrier.linearizable()),
       },
       others: () => [...log.idle, ...log.learners.map((each) => each.id)].filter((other) => other !== id),
       learner: this,
     });
-    onResult(store, (_log, slot, { client, sequence }, result) => {
-      if (client === session.client) this.#callers.get(sequence)?.({ slot, result });
-      this.node.applied(slot);
+    replica.listen((event) => {
+      if (event.kind === 'stopped') this.followed.transition(LOG, { kind: 'fault', stopped: event.stopped });
+      if (event.kind !== 'result') return;
+      const { slot, command, result } = event;
+      if (command.client === session.client) this.#callers.get(command.sequence)?.({ slot, result });
+      this.node.applied(slot, result as Outcome);
     });
   }
 
   /** All slots below are applied here. */
   get end(): number {
-    return this.store.progress(LOG)?.next ?? 0;
+    return this.replica.progress(LOG)?.next ?? 0;
   }
 
   readonly barrier = {
@@ -162,13 +159,13 @@ export class StoreLearner {
     while (this.end < next) {
       const entry = this.#log.entries[this.end];
       if (entry === undefined) break;
-      const run = this.store.apply({ log: LOG, first: this.end, ballot: BALLOT, batch: Batch.of([entry]) });
+      const run = this.replica.apply({ log: LOG, first: this.end, ballot: BALLOT, batch: Batch.of([entry]) });
       while (run.next().done !== true);
     }
     this.waiting.applied(LOG, this.end);
   }
 
-  #propose(payload: Uint8Array): Promise<Result> {
+  #propose(payload: Uint8Array, onApplied?: (result: CommandResult) => void): Promise<Result> {
     const sequence = ++this.#sequence;
     const entry = encodeEntry({
       ...{ kind: 'command', ...this.#session, sequence, payload },
@@ -176,7 +173,11 @@ export class StoreLearner {
       acknowledged: Math.max(0, sequence - 100),
     });
     return new Promise((resolve) => {
-      this.#callers.set(sequence, resolve);
+      this.#callers.set(sequence, (answer) => {
+        this.#callers.delete(sequence);
+        onApplied?.(answer.result);
+        resolve(answer);
+      });
       this.#log.later(() => this.#log.append(entry));
     });
   }
