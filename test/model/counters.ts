@@ -8,9 +8,8 @@ import { counters } from '../../shared/machine/counters.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry } from '../../shared/machine/entry.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import type { CopyHeader } from '../../shared/replica/copies.ts';
-import type { CopiedRow } from '../../shared/replica/pieces.ts';
-import { KINDS } from '../../shared/replica/rows.ts';
+import type { CopiedRow, CopyHeader } from '../../shared/replica/copies.ts';
+import { KINDS } from '../../shared/replica/keys.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
 import { MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
 import { canonical } from './canonical.ts';
@@ -50,7 +49,12 @@ interface Source {
 }
 
 const openStore = (disk: MemoryDisk): Promise<Replica> =>
-  openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => counters(1), checkpointSlots: BLOCK, saveSlots: 3 });
+  openMemoryReplica(disk, {
+    identity: IDENTITY,
+    machineOf: () => counters(1),
+    checkpoints: { slots: BLOCK },
+    saveSlots: 3,
+  });
 
 function* applying(store: Replica, slot: number): Generator<void, void> {
   const { entry } = SLOTS[slot] as (typeof SLOTS)[0];
@@ -80,7 +84,7 @@ class Learner {
     this.#results = new Set();
     onResult(this.#store, (_log, slot, _command, result) => {
       const wanted = JSON.stringify(SLOTS[slot]?.result);
-      const given = JSON.stringify(decodeJson(result));
+      const given = JSON.stringify(decodeJson(result as Uint8Array));
       if (given !== wanted) throw new Error(`slot ${slot} has the result ${given}, not ${wanted}`);
       if (this.#results.has(slot)) throw new Error(`the result of slot ${slot} was given twice`);
       this.#results.add(slot);
@@ -151,7 +155,7 @@ class Learner {
     await this.#restart();
   }
 
-  async #copy({ header, rows }: Source, half: boolean): Promise<void> {
+  #copy({ header, rows }: Source, half: boolean): void {
     const wasStopped = this.#isStopped;
     this.#copies++;
     let copy;
@@ -161,10 +165,10 @@ class Learner {
       if (error instanceof SynodError && error.code === 'OUT_OF_RANGE') return;
       throw error;
     }
-    await copy.add(half ? rows.slice(0, rows.length / 2) : rows);
-    if (!half) await copy.finish();
-    copy.close();
-    if (half) return;
+    copy.add(half ? rows.slice(0, rows.length / 2) : rows);
+    if (half) return this.#store.abandon(copy);
+    for (const _pause of this.#store.complete(copy));
+    this.#store.adopt(copy);
     this.marks.add(wasStopped ? 'a copy mends a damaged log' : 'a copy is taken');
   }
 
@@ -253,8 +257,9 @@ async function others(): Promise<{ sources: Source[]; digests: (Uint8Array | und
     await store.save();
     digests.push(store.digestAt(LOG, slot + 1));
     if (slot !== 3 && slot !== SLOTS.length - 1) continue;
-    const { header, rows } = store.copyOut(LOG);
-    sources.push({ header, rows: [...rows] });
+    const copy = store.copyOut(LOG);
+    sources.push({ header: copy.header, rows: [...copy.rows()] });
+    copy.close();
     if (slot === 3) store.keep(LOG, { below: slot });
   }
   return { sources, digests };

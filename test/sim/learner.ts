@@ -1,4 +1,4 @@
-/** The shipped learner, its node over its store: on rows that forget what was not flushed, connected by the simulated network. */
+/** The shipped learner, its node over its replica: on rows that forget what was not flushed, connected by the simulated network. */
 import { createHash } from 'node:crypto';
 import { compareBytes } from '../../shared/base/batch.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
@@ -15,19 +15,20 @@ import { LearnerTrace } from '../../services/learner/trace.ts';
 import { isNewer, quorumOf, type Configuration } from '../../shared/membership/configuration.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
-import { CONTENT_KINDS, KINDS } from '../../shared/replica/rows.ts';
-import type { Rows } from '../../shared/replica/rows.ts';
+import type { RowDisk } from '../../shared/replica/disk.ts';
+import { CONTENT_KINDS, KINDS } from '../../shared/replica/keys.ts';
 import { Replica } from '../../shared/replica/replica.ts';
 import { atOnce } from '../../shared/kv/steps.ts';
-import { withStores } from '../../shared/kv/log.ts';
+import type { Outcome } from '../../shared/kv/apply.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-replica.ts';
 import { schedulerOn } from '../support/learner-ports.ts';
-import { onResult } from '../support/replica.ts';
+import { onEvent } from '../support/replica.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import { SimProposers } from './proposal-streams.ts';
 import { hex, SimNode, type World } from './node.ts';
 import { BAD_LOG, COUNTERS, ENDED_LOG, RETENTION } from './plan.ts';
+import { InspectedStore, listRequests } from './store/inspect.ts';
 import { SimStore, STORE } from './store/node.ts';
 import type { StoreSetup } from './store/plan.ts';
 
@@ -52,8 +53,10 @@ const MACHINES = new Map([
   [COUNTERS, counters(2)],
   [RETENTION, retention],
 ]);
+/** A command of the store has about a hundred bytes, so its log gets checkpoints of both kinds. */
+const CHECKPOINTS = { slots: 16, bytes: 700 };
 /** The kinds of rows that a log consists of. */
-const LOG_ROWS = [KINDS.state, ...CONTENT_KINDS];
+const LOG_ROWS = [KINDS.progress, ...CONTENT_KINDS];
 
 export class SimLearner extends SimNode {
   readonly id: number;
@@ -112,17 +115,17 @@ export class SimLearner extends SimNode {
     Replica.open(this.#slowly(this.#rows.rows()), {
       identity: { cluster: 'c1'.repeat(16), learner: String(this.id), disk: this.disk },
       newHash: () => createHash('sha256'),
-      machineOf: withStores((log) => MACHINES.get(log)),
+      machineOf: (log) => MACHINES.get(log),
       sessions: this.world.limits,
-      checkpointSlots: 16,
+      checkpoints: CHECKPOINTS,
       saveSlots: 20,
       cacheBytesMax: this.prng.pick([0, 1_000_000]),
     }).then(
-      (store) => {
-        if (this.lives(start)) this.#run(store);
+      (replica) => {
+        if (this.lives(start)) this.#run(replica);
       },
       (error: unknown) => {
-        if (this.lives(start)) this.world.fail(new Error(`${this.name} cannot open its store: ${messageOf(error)}`));
+        if (this.lives(start)) this.world.fail(new Error(`${this.name} cannot open its replica: ${messageOf(error)}`));
       },
     );
   }
@@ -131,7 +134,7 @@ export class SimLearner extends SimNode {
     this.isUp = false;
     this.world.watch?.crash(this.name);
     this.#shown.clear();
-    for (const { log, held } of this.#node?.store.logs() ?? []) this.#heldAtEnd.set(log, held);
+    for (const { log, held } of this.#node?.replica.logs() ?? []) this.#heldAtEnd.set(log, held);
     this.#node = undefined;
     this.#store = undefined;
     if (how === 'kill') this.#rows.kill();
@@ -167,11 +170,11 @@ export class SimLearner extends SimNode {
   }
 
   durable(log: string): number {
-    return (this.#node === undefined ? this.#heldAtEnd.get(log) : this.#node.store.progress(log)?.held) ?? 0;
+    return (this.#node === undefined ? this.#heldAtEnd.get(log) : this.#node.replica.progress(log)?.held) ?? 0;
   }
 
   entry(log: string, slot: number): Uint8Array | undefined {
-    return unlessStopped(() => this.#node?.store.read(log, slot, { slots: 1, bytes: 1 })[0]?.bytes);
+    return unlessStopped(() => this.#node?.replica.read(log, slot, { slots: 1, bytes: 1 })[0]?.bytes);
   }
 
   /** Gives the session table once all slots below `slot` are applied, if that happens soon. */
@@ -182,8 +185,8 @@ export class SimLearner extends SimNode {
       .applied(log, slot, SESSIONS_MS)
       .then(
         () => {
-          const store = this.lives(start) ? this.#node?.store : undefined;
-          const table = unlessStopped(() => store && atOnce(store.sessionsAtLeast(log, slot)));
+          const replica = this.lives(start) ? this.#node?.replica : undefined;
+          const table = unlessStopped(() => replica && atOnce(replica.sessionsAtLeast(log, slot)));
           if (table !== undefined) give(table);
         },
         (error: unknown) => {
@@ -215,29 +218,27 @@ export class SimLearner extends SimNode {
 
   // ── the node ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #run(store: Replica): void {
+  #run(replica: Replica): void {
     const { world, prng } = this;
     for (const [log, held] of this.#heldAtEnd)
-      if (!this.#isRotten && !world.oracle.isEnded(log) && (store.progress(log)?.next ?? 0) < held)
+      if (!this.#isRotten && !world.oracle.isEnded(log) && (replica.progress(log)?.next ?? 0) < held)
         world.violation(`R3: ${this.name} reported ${log} as held up to slot ${held} and lost some of it`);
-    this.#later = store.known.later();
+    this.#later = replica.known.later();
     this.#acceptors = world.membersOf(this.#later);
     // The oracle hears of each result before the node acts on it.
-    onResult(store, (log, slot, command, result) => {
+    onEvent(replica, 'result', ({ log, slot, command, result }) => {
       const ended = log === RETENTION ? endedBy(command.payload) : undefined;
       if (ended !== undefined) world.oracle.ended(ended);
-      if (log === COUNTERS) world.oracle.result(this.id, log, slot, command, result);
+      if (log === COUNTERS) world.oracle.result(this.id, log, slot, command, result as Uint8Array);
       if (log === STORE)
-        unlessStopped(() => {
-          store.view(log, (rows) => world.store?.applied(this.name, slot, command.payload, result, rows));
-        });
+        inspectStore(replica, (found) => world.store?.applied(this.name, slot, listRequests(result as Outcome), found));
     });
     const node = new LearnerNode(
       {
         id: this.id,
         quorum: this.#later === undefined ? world.quorum : quorumOf(this.#later),
         acceptors: this.#acceptors.map(({ id }) => id),
-        store,
+        replica,
         newHash: () => createHash('sha256'),
         saveMs: prng.pick([1, 5, 20, 100]),
         checkMs: 500,
@@ -295,12 +296,10 @@ export class SimLearner extends SimNode {
 
   /** Shows all rows of the store, in the end. */
   finishStore(): void {
-    const store = this.#node?.store;
-    const next = store?.progress(STORE)?.next;
-    if (next === undefined) return;
-    unlessStopped(() => {
-      store?.view(STORE, (rows) => this.world.store?.finish(this.name, next, rows));
-    });
+    const replica = this.#node?.replica;
+    const next = replica?.progress(STORE)?.next;
+    if (replica === undefined || next === undefined || replica.isInCommand(STORE)) return;
+    inspectStore(replica, (found) => this.world.store?.finish(this.name, next, found));
   }
 
   override jump(ms: number): void {
@@ -375,18 +374,18 @@ export class SimLearner extends SimNode {
     const { world } = this;
     const node = this.#node;
     if (node === undefined) return;
-    for (const { log, first, next } of [...node.store.logs()]) {
+    for (const { log, first, next } of [...node.replica.logs()]) {
       // What is damaged is copied again, and looked at then.
-      if (node.stopped.of(log)?.isDamaged === true) continue;
+      if (node.followed.stopOf(log)?.isDamaged === true) continue;
       if (first > 0) {
         world.count('entries dropped');
         world.oracle.dropped(log, first);
       }
       if (first > (this.#shown.get(log) ?? 0)) this.#shown.set(log, first);
       for (let slot = Math.max(first, this.#shown.get(log) ?? 0); slot < next;) {
-        const page = unlessStopped(() => node.store.read(log, slot, { slots: 100, bytes: Infinity }));
+        const page = unlessStopped(() => node.replica.read(log, slot, { slots: 100, bytes: Infinity }));
         // Damage was found just now.
-        if (page === undefined || (page.length === 0 && node.stopped.of(log)?.isDamaged === true)) break;
+        if (page === undefined || (page.length === 0 && node.followed.stopOf(log)?.isDamaged === true)) break;
         for (const { bytes, entry, applied } of page) world.oracle.applied(this.id, log, slot++, bytes, entry, applied);
         this.#shown.set(log, slot);
         if (page.length === 0) return world.violation(`R11: ${this.name} cannot read slot ${slot} of ${log}`);
@@ -394,7 +393,7 @@ export class SimLearner extends SimNode {
     }
     this.#showCounters(node);
     this.#showEnd(node);
-    for (const { log, reason, isDamaged } of node.stopped.list()) {
+    for (const { log, reason, isDamaged } of node.followed.stopped()) {
       if (isDamaged === true && this.#isRotten) {
         world.count('damage found');
         continue;
@@ -434,12 +433,12 @@ export class SimLearner extends SimNode {
   }
 
   /** After the last command the counters must be those of the oracle, however they came to this learner. */
-  #showCounters({ store }: LearnerNode): void {
+  #showCounters({ replica }: LearnerNode): void {
     const { last, counters } = this.world.oracle.counters;
-    const next = store.progress(COUNTERS)?.next ?? 0;
+    const next = replica.progress(COUNTERS)?.next ?? 0;
     if (next <= last || last === this.#countersShown) return;
     this.#countersShown = last;
-    const answer = unlessStopped(() => store.ask(COUNTERS, Buffer.from('{"list":""}')));
+    const answer = unlessStopped(() => replica.ask(COUNTERS, Buffer.from('{"list":""}')));
     if (answer === undefined) return;
     const { counters: here } = JSON.parse(Buffer.from(answer).toString()) as CounterList;
     if (JSON.stringify(here) !== JSON.stringify(counters))
@@ -451,7 +450,7 @@ export class SimLearner extends SimNode {
   // ── the disk ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Transactions and flushes take time, in their order, and end with the process. */
-  #slowly(rows: Rows): Rows {
+  #slowly(rows: RowDisk): RowDisk {
     const clock = this.clock();
     const wait = (meanMs: number): Promise<void> =>
       new Promise((done) => {
@@ -634,6 +633,19 @@ function unlessStopped<T>(read: () => T): T | undefined {
       return undefined;
     throw error;
   }
+}
+
+/** Does nothing unless the store is loaded. Damage that `inspect` meets stops the log, as in any other read. */
+function inspectStore(replica: Replica, inspect: (store: InspectedStore) => void): void {
+  const state = replica.store(STORE);
+  if (state === undefined) return;
+  unlessStopped(() => {
+    try {
+      inspect(new InspectedStore(state));
+    } catch (error) {
+      throw replica.onStoreError(STORE, state, error);
+    }
+  });
 }
 
 /** The parts of a copy, brought back into their order as a stream does. One that is lost ends the copy by its time limit. */

@@ -76,8 +76,6 @@ async function send(connection: Connection, request: StoreRequest, tuning: CallT
     }
     case 'unlock':
       return [(await connection.unary(LockService.unlock, request.value, tuning)).header, undefined];
-    default:
-      throw new Error(`no client sends a ${request.$case}`);
   }
 }
 

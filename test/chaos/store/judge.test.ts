@@ -81,7 +81,7 @@ describe('the history of a store', () => {
     [
       'a change that nobody asked for',
       (history) => {
-        edit(history, 'put', () => ({ told: NONE, request: { $case: 'sweep', value: { events: 1 } } }));
+        edit(history, 'put', () => ({ told: NONE, request: { $case: 'leaseRevoke', value: { ID: 0n } } }));
       },
       'LEASE/8=15 1 8, which nobody asked for',
     ],

@@ -59,7 +59,7 @@ export class Made {
       const response = { $case: 'range', value: model.range(request.value, model) } as const;
       return { kind: 'answer', revision: model.revision, response };
     }
-    const { error, revision, response } = model.run({ user: '', authRevision: 0n, request });
+    const { error, revision, response } = model.run(request);
     this.#note();
     return error === '' ? { kind: 'answer', revision: Number(revision), response } : { kind: 'refusal', reason: error };
   }

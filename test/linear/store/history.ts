@@ -2,18 +2,18 @@
 import type { Outcome } from '../../../shared/base/errors.ts';
 import type { LockRequest, LockResponse, UnlockRequest } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { Request, Response } from './messages.ts';
 import type { Change } from './model.ts';
 import type { Heard } from './watched.ts';
 
 export type StoreRequest =
-  | NonNullable<Request['request']>
+  | Request
   | { readonly $case: 'range'; readonly value: RangeRequest }
   | { readonly $case: 'lock'; readonly value: LockRequest }
   | { readonly $case: 'unlock'; readonly value: UnlockRequest };
 
 export type StoreResponse =
-  | Result['response']
+  | Response
   | { readonly $case: 'range'; readonly value: RangeResponse }
   | { readonly $case: 'lock'; readonly value: LockResponse };
 

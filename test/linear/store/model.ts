@@ -18,7 +18,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { Request, Response, Result } from './messages.ts';
 
 /** The keys of a revision, with their values. */
 type Version = ReadonlyMap<string, KeyValue>;
@@ -53,14 +53,14 @@ export class StoreModel {
   }
 
   /** Does what a request wants, and returns its result. */
-  run({ request }: Request): Result {
+  run(request: Request): Result {
     const { draft, error, response } = this.#draw(request);
     this.#add(draft);
     return { error, revision: BigInt(this.revision), response };
   }
 
   /** What a request that changes keys alone would give and change. It changes nothing. */
-  preview(request: Request['request']): { readonly result: Result; readonly changes: readonly Change[] } {
+  preview(request: Request): { readonly result: Result; readonly changes: readonly Change[] } {
     const { draft, error, response } = this.#draw(request);
     const { keys, revision } = draft;
     return { result: { error, revision: BigInt(revision), response }, changes: between(this.keys, keys, revision) };
@@ -103,10 +103,10 @@ export class StoreModel {
   }
 
   /** A request that is refused leaves an unchanged draft. */
-  #draw(request: Request['request']): {
+  #draw(request: Request): {
     readonly draft: Draft;
     readonly error: string;
-    readonly response: Result['response'];
+    readonly response: Response;
   } {
     const draft = new Draft(this);
     try {
@@ -121,8 +121,8 @@ export class StoreModel {
     if (draft.isChanged) this.#versions.push(draft.keys);
   }
 
-  #perform(draft: Draft, request: Request['request']): Result['response'] {
-    switch (request?.$case) {
+  #perform(draft: Draft, request: Request): Response {
+    switch (request.$case) {
       case 'put':
         return { $case: 'put', value: this.#put(draft, request.value) };
       case 'deleteRange':
@@ -146,10 +146,6 @@ export class StoreModel {
         if (!this.leases.has(request.value.ID)) throw new Refusal('requested lease not found');
         this.end(request.value.ID);
         return undefined;
-      case 'sweep':
-        return undefined;
-      default:
-        throw new Error(`no client sends a request ${String(request?.$case)}`);
     }
   }
 

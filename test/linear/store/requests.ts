@@ -11,8 +11,8 @@ import {
   TxnRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { StoreCall } from './calls.ts';
+import type { Request } from './messages.ts';
 
 type Get = Extract<StoreCall, { readonly do: 'get' }>;
 
@@ -27,7 +27,7 @@ export function rangeOf({ key, end, back, serializable = false }: Get, heard: nu
 }
 
 /** `value`: what is put; every call has its own. */
-export function requestOf(call: Exclude<StoreCall, Get>, heard: number, value: string): Request['request'] {
+export function requestOf(call: Exclude<StoreCall, Get>, heard: number, value: string): Request {
   switch (call.do) {
     case 'put':
       return { $case: 'put', value: putOf(call, value) };

@@ -39,6 +39,7 @@ export class StoreClients {
   get unfinished(): string | undefined {
     const { overdue, model } = this.#oracle;
     if (this.#open > 0) return `${this.#open} calls of the store are not answered`;
+    if (this.#oracle.hasDeferred) return 'a client of the store has seen what no command has done';
     const late = this.#watches.find((watch) => watch.next <= model.revision);
     if (late !== undefined) return `a watch has had nothing from revision ${late.next} of ${model.revision} on`;
     return overdue === undefined ? undefined : `lease ${overdue} does not end`;
@@ -104,9 +105,9 @@ export class StoreClients {
         this.#oracle.read(learner, call, request, read);
       };
     }
-    const request = requestOf(what, heard, String(call.number))!;
+    const request = requestOf(what, heard, String(call.number));
     if (request.$case === 'txn' && isReadOnly(request.value)) {
-      const { next, response } = await store.readTxn(request.value);
+      const { response, ...seen } = await store.readTxn(request.value);
       return () => {
         // Which range was refused is not told.
         if (response instanceof Refusal) return;
@@ -114,7 +115,7 @@ export class StoreClients {
           ? request.value.success
           : request.value.failure
         ).entries()) {
-          const read = { next, response: response.responses[at]?.response?.value as RangeResponse };
+          const read = { ...seen, response: response.responses[at]?.response?.value as RangeResponse };
           this.#oracle.read(learner, call, op?.value as RangeRequest, read);
         }
       };

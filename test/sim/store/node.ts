@@ -6,7 +6,6 @@ import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { StoreNode } from '../../../services/learner/etcd/node.ts';
 import type { StoreNodePorts } from '../../../services/learner/etcd/node.ts';
 import { Secrets } from '../../../services/learner/etcd/secrets.ts';
-import { Semaphore } from '../../../services/learner/etcd/semaphore.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
@@ -16,9 +15,10 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import { Scheduler } from '../../../shared/base/scheduler.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import type { Outcome } from '../../../shared/kv/apply.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { STORE_VERSION } from '../../../shared/kv/machine.ts';
+import { Pieces } from '../../../shared/wire/calls.ts';
 import type { BidiHandler, Call } from '../../../shared/wire/calls.ts';
 import { KVService, WatchCreateRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
@@ -30,7 +30,7 @@ import type {
   TxnResponse,
   WatchRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { Request, Response } from '../../linear/store/messages.ts';
 import { eventOf } from '../../linear/store/watched.ts';
 import type { Heard } from '../../linear/store/watched.ts';
 import { text } from '../../linear/store/model.ts';
@@ -38,7 +38,7 @@ import { MemoryCall, MemoryStream } from '../../support/calls.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import type { Read, Told } from './oracle.ts';
 import type { StoreSetup } from './plan.ts';
-import { onResult } from '../../support/replica.ts';
+import { onEvent } from '../../support/replica.ts';
 
 export const STORE = storeLog(1);
 
@@ -66,15 +66,13 @@ export interface SimStorePorts {
   readonly fail: (error: unknown) => void;
 }
 
-type Change = NonNullable<Request['request']>;
-
 export class SimStore {
   readonly #ports: SimStorePorts;
   readonly #handlers: Readonly<Record<string, unknown>>;
   /** The numbers by which the oracle knows changes. */
   readonly #numbers = new WeakMap<object, number>();
   /** How much of the log each read has seen. */
-  readonly #seen = new WeakMap<Call, number>();
+  readonly #seen = new WeakMap<Call, Omit<Read, 'response'>>();
 
   constructor(ports: SimStorePorts) {
     const { id, learner, clock, setup, others } = ports;
@@ -93,11 +91,9 @@ export class SimStore {
       timing: DEFAULT_TIMING,
       scheduler: new Scheduler({ now: () => (looks += 4), nextTick: soon }),
       answers: memory.answers,
-      snapshots: new Semaphore(2),
       soon,
       others,
-      version: () => STORE_VERSION,
-      markAbove: setup.markAbove,
+      unixMs: () => clock.now(),
     });
     const store = new ServedStore(
       node,
@@ -106,36 +102,36 @@ export class SimStore {
       {
         secrets: new Secrets(nodeCryptography),
         watchMemory: memory.state,
-        unixMs: () => 0,
         deafness: () => undefined,
         isBehindOthers: () => false,
       },
     );
     const [submit, accessOf] = [node.submit.bind(node), store.accessOf.bind(store)];
     // Without users nobody looks at their revision, so it can say whose request this is.
-    node.submit = (request, call) =>
-      submit({ ...request, authRevision: BigInt(this.#numbers.get(call ?? {}) ?? 0) }, call);
-    store.accessOf = (rows, call) => {
-      this.#seen.set(call, learner.store.progress(STORE)?.next ?? 0);
-      return accessOf(rows, call);
+    node.submit = (request, call, answer) =>
+      submit({ ...request, authRevision: BigInt(this.#numbers.get(call ?? {}) ?? 0) }, call, answer);
+    store.accessOf = (call) => {
+      const { revision, compacted } = node.state.head;
+      this.#seen.set(call, { next: learner.replica.progress(STORE)?.next ?? 0, readable: { revision, compacted } });
+      return accessOf(call);
     };
     this.#ports = ports;
     this.#handlers = { ...kvService(store).handlers, ...leaseService(store).handlers, ...watchService(store).handlers };
-    onResult(learner.store, (log, slot) => {
-      if (log === STORE) node.applied(slot);
+    onEvent(learner.replica, 'result', ({ log, slot, result }) => {
+      if (log === STORE) node.applied(slot, result as Outcome);
     });
     node.start();
     new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
   }
 
   /** Rejects as the handler does. */
-  async change(number: number, { $case, value }: Change): Promise<Told> {
+  async change(number: number, { $case, value }: Request): Promise<Told> {
     if ($case === 'leaseKeepAlive') return { response: { $case, value: await this.#renew(number, value) } };
     const call = new MemoryCall();
     this.#numbers.set(call, number);
     const answer = await this.#ask<{ header: ResponseHeader }>($case === 'compaction' ? 'compact' : $case, value, call);
     const hasResponse = $case !== 'compaction' && $case !== 'leaseRevoke';
-    const response = hasResponse ? ({ $case, value: answer } as Result['response']) : undefined;
+    const response = hasResponse ? ({ $case, value: answer } as Response) : undefined;
     return { revision: answer.header.revision, response };
   }
 
@@ -171,7 +167,8 @@ export class SimStore {
 
   async #ask<T>(method: string, request: unknown, call: Call): Promise<T> {
     const answer = await (this.#handlers[method] as (request: unknown, call: Call) => Promise<T>)(request, call);
-    return Buffer.isBuffer(answer) ? (KVService[method as 'range'].responseDeserialize(answer) as T) : answer;
+    const bytes = answer instanceof Pieces ? Buffer.concat(await Array.fromAsync(answer.pieces)) : answer;
+    return Buffer.isBuffer(bytes) ? (KVService[method as 'range'].responseDeserialize(bytes) as T) : answer;
   }
 
   /** A refusal is an answer, too. */
@@ -181,7 +178,7 @@ export class SimStore {
       if (error instanceof Refusal) return error;
       throw error;
     });
-    return { next: this.#seen.get(call) ?? 0, response };
+    return { next: 0, readable: { revision: 1, compacted: -1 }, ...this.#seen.get(call), response };
   }
 
   #renew(number: number, request: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> {

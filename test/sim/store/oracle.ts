@@ -2,26 +2,16 @@
  * Judges a store by what its learners applied and what its clients were told. The log gives the order: each answer is compared with the model
  * at its place there, and the places with the times of the calls.
  */
-import { createHash } from 'node:crypto';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { readHead } from '../../../shared/kv/head.ts';
-import { numberAt } from '../../../shared/base/bytes.ts';
-import { leasesOf } from '../../../shared/kv/leases.ts';
-import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
-import { isBefore, marksOf, placeAfter } from '../../../shared/kv/marks.ts';
-import { range, revisionHeader } from '../../../shared/kv/range.ts';
-import { eventAt, keyValue } from '../../../shared/kv/reading.ts';
-import { idIn, readEvent, rowKeys } from '../../../shared/kv/rows.ts';
-import type { Event } from '../../../shared/kv/rows.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { Command, Outcome, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
-import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
-import { StoreModel, text } from '../../linear/store/model.ts';
+import { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { plain } from '../../linear/store/judge.ts';
+import type { Request, Result } from '../../linear/store/messages.ts';
+import { StoreModel } from '../../linear/store/model.ts';
 import type { Readable } from '../../linear/store/model.ts';
 import { eventOf, whyNot } from '../../linear/store/watched.ts';
 import type { Heard, Watch } from '../../linear/store/watched.ts';
+import type { Applied, Effect, InspectedStore } from './inspect.ts';
 
 /** One call of a client. */
 export interface Call {
@@ -36,6 +26,8 @@ export interface Call {
 /** What a read gave, and how much of the log it had seen. */
 export interface Read<Response = RangeResponse> {
   readonly next: number;
+  /** The revisions that its learner had published. In the middle of a command, they are ahead of `next`. */
+  readonly readable: Readable;
   readonly response: Response | Refusal;
 }
 
@@ -76,8 +68,12 @@ export class StoreOracle {
   readonly #outcomes = new Map<number, string>();
   /** By the number of slots that are applied: the fingerprint of all rows. */
   readonly #rows = new Map<number, string>();
-  /** What could be read after each command. */
+  /** What could be read after each request, and after each end of a lease. */
   readonly #readable: (Readable & { readonly slot: number })[] = [];
+  /** The slot of the last command that the model has run. */
+  #lastSlot = -1;
+  /** What clients saw in the middle of a command can be judged only when some learner has finished that command. */
+  readonly #deferred: { readonly isDue: () => boolean; readonly judge: () => void }[] = [];
   /** When somebody last asked for more time for a lease, and got it. */
   readonly #renewed = new Map<bigint, number>();
   readonly #jumps: number[] = [];
@@ -93,58 +89,85 @@ export class StoreOracle {
   // ── learners ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** A learner applied a command. */
-  applied(learner: string, slot: number, payload: Uint8Array, outcome: Uint8Array, rows: ReadableRows): void {
+  applied(learner: string, slot: number, requests: readonly Applied[], store: InspectedStore): void {
+    const outcome = shown(requests.map(({ effect }) => effect));
     const known = this.#outcomes.get(slot);
     if (known === undefined) {
-      this.#outcomes.set(slot, text(outcome));
-      this.#run(learner, slot, Command.decode(payload), Outcome.decode(outcome), rows);
-    } else if (known !== text(outcome))
+      this.#outcomes.set(slot, outcome);
+      this.#run(learner, slot, requests, store);
+    } else if (known !== outcome)
       this.#violation(`R11: ${learner} answers the command of the store in slot ${slot} in another way than the first`);
-    if (slot % COMPARED_SLOTS === 0) this.#compare(learner, slot + 1, rows);
+    if (slot % COMPARED_SLOTS === 0) this.#compare(learner, slot + 1, store);
   }
 
   /** All rows of a learner, which has applied the slots below `next`. */
-  #compare(learner: string, next: number, rows: ReadableRows): void {
-    const hash = createHash('sha256');
-    for (const { key, value } of rows.range(new Uint8Array(0))) hash.update(key).update(value);
-    const digest = hash.digest('hex');
+  #compare(learner: string, next: number, store: InspectedStore): void {
+    const digest = store.hashRows();
     const known = this.#rows.get(next);
     if (known === undefined) this.#rows.set(next, digest);
     else if (known !== digest) this.#violation(`R11: ${learner} has other rows of the store after ${next} slots`);
   }
 
   /** At the end: everything that can be read is there, and nothing else. */
-  finish(learner: string, next: number, rows: ReadableRows): void {
-    this.#compare(learner, next, rows);
+  finish(learner: string, next: number, store: InspectedStore): void {
+    this.#compare(learner, next, store);
     const { model } = this;
     // Another one is ahead by the last command.
-    if (next <= (this.#readable.at(-1)?.slot ?? -1)) return;
+    if (next <= this.#lastSlot) return;
     const all = RangeRequest.fromPartial({ key: ZERO, rangeEnd: ZERO });
-    const keys = atOnce(range(rows, readHead(rows), all));
     const from = Math.max(1, model.compacted);
-    const events = eventsOf(rows, from, model.revision).map(heardOf);
-    const expected = model.changes(from, model.revision).map(eventOf);
-    if (!isSameRange(keys, model.range(all, model)) || JSON.stringify(events) !== JSON.stringify(expected))
+    const found = [store.revision, store.range(all), store.events(from, Number.MAX_SAFE_INTEGER - 1)];
+    const keys = { ...model.range(all, model), header: undefined };
+    if (shown(found) !== shown([model.revision, keys, model.changes(from, model.revision).map(eventOf)]))
       this.#violation(`${learner} has other keys or events of the store in the end than there should be`);
   }
 
-  #run(learner: string, slot: number, { requests }: Command, { results }: Outcome, rows: ReadableRows): void {
-    for (const [at, given] of requests.entries()) {
-      const [request, result] = asOneRenewal(given, results[at] && withPrevious(results[at], rows));
-      const expected = this.model.run(request);
-      if (result === undefined || !isSame(result, expected))
+  /** Whether some answer waits to be judged. */
+  get hasDeferred(): boolean {
+    return this.#deferred.length > 0;
+  }
+
+  #run(learner: string, slot: number, requests: readonly Applied[], store: InspectedStore): void {
+    for (const { call, request, effect } of requests) {
+      const expected = this.#runRequest(slot, call, request);
+      if (shown(effect) !== shown(expected))
         this.#violation(
-          `${learner} answers a ${String(request.request?.$case)} of the store in slot ${slot} with ${shown(result)}, not with ${shown(expected)}`,
+          `${learner} applies a ${request.$case} of the store in slot ${slot} with ${shown(effect)}, not with ${shown(expected)}`,
         );
-      this.#log(slot, request, result ?? expected);
     }
-    this.#end(learner, slot, rows);
+    this.#end(learner, slot, store);
+    this.#lastSlot = slot;
+    for (const { isDue, judge } of this.#deferred.splice(0)) this.#judgeWhen(isDue, judge);
+  }
+
+  #runRequest(slot: number, call: number, request: Request): Effect {
+    const { model } = this;
+    const before = model.revision;
+    const result = model.run(request);
+    this.#log(slot, call, request, result);
+    this.#publish(slot);
+    const { error, response } = result;
+    return {
+      error,
+      revision: error === '' ? model.revision : undefined,
+      changedKeys: request.$case === 'leaseRevoke' ? 0 : model.changes(before + 1, model.revision).length,
+      succeeded: response?.$case === 'txn' ? response.value.succeeded : undefined,
+      ttl: response?.$case === 'leaseKeepAlive' ? Number(response.value.TTL) : undefined,
+    };
+  }
+
+  #publish(slot: number): void {
     const { revision, compacted } = this.model;
     this.#readable.push({ slot, revision, compacted });
   }
 
-  #log(slot: number, { authRevision, request }: Request, result: Result): void {
-    const call = this.#calls[Number(authRevision) - FIRST_CALL];
+  #judgeWhen(isDue: () => boolean, judge: () => void): void {
+    if (isDue()) judge();
+    else this.#deferred.push({ isDue, judge });
+  }
+
+  #log(slot: number, number: number, request: Request, result: Result): void {
+    const call = this.#calls[number - FIRST_CALL];
     if (call === undefined) return;
     const before = this.#logged.get(call.number);
     if (before !== undefined)
@@ -156,20 +179,21 @@ export class StoreOracle {
     if (response?.$case === 'leaseGrant') this.#renewed.set(response.value.ID, call.at);
     if (response?.$case === 'leaseKeepAlive')
       this.#renewed.set(response.value.ID, Math.max(call.at, this.#renewed.get(response.value.ID) ?? 0));
-    if (request?.$case === 'leaseRevoke' && result.error === '') this.#options.count('lease revoked');
+    if (request.$case === 'leaseRevoke' && result.error === '') this.#options.count('lease revoked');
   }
 
   /** Leases that the command ended, each with its keys at a revision of its own. */
-  #end(learner: string, slot: number, rows: ReadableRows): void {
+  #end(learner: string, slot: number, store: InspectedStore): void {
     const { model } = this;
-    const { revision } = readHead(rows);
-    const left = new Set(atOnce(leasesOf(rows, (_, { deadline }) => deadline)));
+    const { revision } = store;
+    const left = store.leases();
     const end = (lease: bigint): void => {
       this.#mayEnd(lease);
       model.end(lease);
+      this.#publish(slot);
     };
     while (model.revision < revision) {
-      const lease = leaseAt(model, model.revision + 1, rows);
+      const lease = model.keys.get(store.firstKeyChangedIn(model.revision + 1) ?? '')?.lease;
       if (lease === undefined || lease === 0n || left.has(lease))
         return this.#violation(
           `${learner} has changed a key in revision ${model.revision + 1} of the store, which nobody asked for`,
@@ -239,7 +263,7 @@ export class StoreOracle {
     const isRight =
       result instanceof Refusal
         ? expected.error === result.text
-        : isSame(headless({ ...expected, error: '', ...result }), headless(expected));
+        : shown(headless({ ...expected, error: '', ...result })) === shown(headless(expected));
     if (!isRight)
       this.#violation(`${learner} told a client another result than that of its request in slot ${slot} of the store`);
     if (slot <= known)
@@ -258,19 +282,30 @@ export class StoreOracle {
       this.#violation('R15: a request of the store took effect and was refused with outcome none');
   }
 
-  read(learner: string, { known, shown: atLeast }: Call, request: RangeRequest, { next, response }: Read): void {
-    const now = this.#readableAt(next);
-    if (request.serializable && now.revision < atLeast)
-      this.#violation(`${learner} shows revision ${now.revision} of the store, and has shown ${atLeast} before`);
+  read(learner: string, { known, shown: atLeast }: Call, request: RangeRequest, read: Read): void {
+    const { next, readable, response } = read;
+    const isAt = ({ revision, compacted }: Readable): boolean =>
+      revision === readable.revision && compacted === readable.compacted;
+    const isInCommand = !isAt(this.#readableAt(next));
+    if (request.serializable && readable.revision < atLeast)
+      this.#violation(`${learner} shows revision ${readable.revision} of the store, and has shown ${atLeast} before`);
     if (!request.serializable && next <= known)
       this.#violation(`R13: a read of the store misses slot ${known}, which a client knew before it began`);
-    const expected = refusalOr(() => this.model.range(request, now));
-    if (!isSameRange(withRevisionOnly(response), expected))
-      this.#violation(
-        `${learner} answers a read of the store after ${next} slots with ${shown(response)}, not with ${shown(expected)}`,
-      );
-    if (!request.serializable) this.#known = Math.max(this.#known, next - 1);
-    this.#show(learner, now.revision);
+    const judge = (): void => {
+      if (isInCommand && !this.#readable.some((each) => each.slot === next && isAt(each)))
+        return this.#violation(
+          `${learner} shows ${shown(readable)} after ${next} slots, which the store never had there`,
+        );
+      const expected = refusalOr(() => this.model.range(request, readable));
+      if (shown(response) !== shown(expected))
+        this.#violation(
+          `${learner} answers a read of the store after ${next} slots with ${shown(response)}, not with ${shown(expected)}`,
+        );
+    };
+    this.#judgeWhen(() => !isInCommand || this.#lastSlot >= next, judge);
+    if (!request.serializable) this.#known = Math.max(this.#known, isInCommand ? next : next - 1);
+    this.#show(learner, readable.revision);
+    if (isInCommand) this.#options.count('store: read within a command');
     this.#options.count(response instanceof Refusal ? 'store: read refused' : 'store: read');
   }
 
@@ -287,8 +322,12 @@ export class StoreOracle {
 
   /** A watch was told something. */
   watched(learner: string, watch: Watch, heard: Heard): void {
-    const fault = whyNot(this.model, watch, heard);
-    if (fault !== undefined) this.#violation(`${learner} ${fault}`);
+    const { model } = this;
+    const judge = (): void => {
+      const fault = whyNot(model, watch, heard);
+      if (fault !== undefined) this.#violation(`${learner} ${fault}`);
+    };
+    this.#judgeWhen(() => heard.revision <= (heard.kind === 'compacted' ? model.compacted : model.revision), judge);
     if (heard.kind === 'compacted') this.#options.count('watch: compacted');
     if (heard.kind === 'events') this.#options.count('watch: events');
     if (heard.kind === 'events' || heard.kind === 'progress') this.#show(learner, heard.revision);
@@ -297,46 +336,6 @@ export class StoreOracle {
   #violation(what: string): void {
     this.#options.violation(what);
   }
-}
-
-/** An event as it is stored, in the words of `eventOf`. */
-function heardOf({ revision, key, version, value, lease }: Event): string {
-  return version === 0 ? `${revision} ${text(key)}` : `${revision} ${text(key)}=${text(value)} ${version} ${lease}`;
-}
-
-/** The events of these revisions, whether they have rows or a mark stands for them. */
-function eventsOf(rows: ReadableRows, from: number, to: number): Event[] {
-  const marks = [...marksOf(rows, from, to)];
-  const stored = rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.event({ revision: to + 1, sub: 0 }));
-  const unmarked = [...stored]
-    .map(({ value }) => readEvent(value))
-    .filter((event) => marks.every((mark) => isBefore(event, mark) || !isBefore(event, placeAfter(mark))));
-  return [...unmarked, ...marks]
-    .sort((a, b) => (isBefore(a, b) ? -1 : 1))
-    .flatMap((item) => ('key' in item ? [item] : [...eventsOfMark(rows, item, item)]))
-    .filter((event) => event !== undefined);
-}
-
-/** With the values that deletions by marks leave out, as their learner reads them afterwards. All deletions of a plan ask for them. */
-function withPrevious(given: Result, rows: ReadableRows): Result {
-  const result = Result.decode(Result.encode(given).finish());
-  const { response, revision } = result;
-  const marks = [...marksOf(rows, Number(revision), Number(revision))];
-  for (const each of response?.$case === 'txn' ? response.value.responses.map((op) => op.response) : [response]) {
-    if (each?.$case !== 'deleteRange' && each?.$case !== 'responseDeleteRange') continue;
-    const mark = each.value.deleted > 0n ? marks.shift() : undefined;
-    for (const event of mark === undefined ? [] : eventsOfMark(rows, mark, mark)) {
-      const previous = event === undefined ? undefined : eventAt(rows, event.before);
-      if (previous !== undefined) each.value.prevKvs.push(keyValue(previous.key, previous, previous.value));
-    }
-  }
-  return result;
-}
-
-/** The lease whose end deleted a key in this revision. */
-function leaseAt(model: StoreModel, revision: number, rows: ReadableRows): bigint | undefined {
-  const [event] = eventsOf(rows, revision, revision);
-  return event === undefined ? undefined : model.keys.get(text(event.key))?.lease;
 }
 
 function refusalOr(range: () => RangeResponse): RangeResponse | Refusal {
@@ -357,34 +356,12 @@ function headless(result: Result): Result {
   };
 }
 
-function withRevisionOnly(response: RangeResponse | Refusal): RangeResponse | Refusal {
-  if (response instanceof Refusal) return response;
-  return { ...response, header: revisionHeader(Number(response.header?.revision)) };
-}
-
-function isSame(a: Result, b: Result): boolean {
-  return text(Result.encode(a).finish()) === text(Result.encode(b).finish());
-}
-
-function isSameRange(a: RangeResponse | Refusal, b: RangeResponse | Refusal): boolean {
-  if (a instanceof Refusal || b instanceof Refusal)
-    return a instanceof Refusal && b instanceof Refusal && a.text === b.text;
-  return text(RangeResponse.encode(a).finish()) === text(RangeResponse.encode(b).finish());
-}
-
+/** Equal messages give the same text, whatever the order of their fields. */
 function shown(value: unknown): string {
   if (value instanceof Refusal) return value.text;
-  return JSON.stringify(value, (_, each: unknown) =>
-    typeof each === 'bigint' ? Number(each) : each instanceof Uint8Array ? text(each) : each,
+  return JSON.stringify(plain(value), (_, each: unknown) =>
+    typeof each === 'object' && each !== null && !Array.isArray(each)
+      ? Object.fromEntries(Object.entries(each).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : each,
   );
-}
-
-/** The model knows etcd's requests, and a simulated client renews one lease on each stream. */
-function asOneRenewal(request: Request, result: Result | undefined): [Request, Result | undefined] {
-  if (request.request?.$case !== 'renew' || result?.response?.$case !== 'renew') return [request, result];
-  const [ID, TTL] = [idIn(request.request.value, 0), BigInt(numberAt(result.response.value.ttls, 0))];
-  return [
-    { ...request, request: { $case: 'leaseKeepAlive', value: { ID } } },
-    { ...result, response: { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL } } },
-  ];
 }

@@ -8,8 +8,8 @@ export interface StoreSetup {
   /** What learners compact by themselves. Undefined: nothing. */
   readonly keepMs: number | undefined;
   readonly keepRevisions: number | undefined;
-  /** A deletion of more keys goes the way of large ones. Undefined: none does. */
-  readonly markAbove?: number | undefined;
+  /** The store begins with commands of version 9, and some more of them come after its conversion. */
+  readonly isUpgraded?: boolean;
 }
 
 export type StoreDoing =
@@ -29,7 +29,7 @@ export function drawStoreSetup(prng: Prng): StoreSetup {
   return {
     keepMs: prng.chance(0.3) ? 500 : undefined,
     keepRevisions: prng.chance(0.3) ? 5 : undefined,
-    markAbove: prng.chance(0.7) ? prng.below(2) : undefined,
+    isUpgraded: prng.chance(0.3),
   };
 }
 

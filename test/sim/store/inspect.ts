@@ -1,0 +1,106 @@
+/** What the oracle needs to know of a store that no client can ask for. No other file of the simulator knows how a store is built. */
+import { createHash } from 'node:crypto';
+import { Answer } from '../../../shared/kv/answer.ts';
+import type { Outcome } from '../../../shared/kv/apply.ts';
+import { decodeChange } from '../../../shared/kv/command.ts';
+import type { Change } from '../../../shared/kv/command.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import type { Event } from '../../../shared/kv/events.ts';
+import { unpackIds } from '../../../shared/kv/leases.ts';
+import { Reader } from '../../../shared/kv/reader.ts';
+import { END_OF_ROWS } from '../../../shared/kv/rows.ts';
+import type { StoreState } from '../../../shared/kv/state.ts';
+import { atOnce, PAGE, Pace } from '../../../shared/kv/steps.ts';
+import { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Request } from '../../linear/store/messages.ts';
+import { text } from '../../linear/store/model.ts';
+
+// A store pauses after hundreds of keys, and a plan has six. Here it pauses after every second key and after every request, so that
+// reads, saves, copies and crashes fall into the middle of commands.
+// eslint-disable-next-line @typescript-eslint/unbound-method
+const { isPauseAfter } = Pace.prototype;
+Pace.prototype.isPauseAfter = function (this: Pace, bytes, rows = 1): boolean {
+  return isPauseAfter.call(this, bytes, (rows * PAGE) / 2);
+};
+
+/** What every learner knows of a result. Only the learner that answers builds the response. */
+export interface Effect {
+  readonly error: string;
+  /** The revision of the store after the request; undefined for a refusal. */
+  readonly revision: number | undefined;
+  readonly changedKeys: number;
+  /** Whether the comparisons of a transaction held. */
+  readonly succeeded: boolean | undefined;
+  /** The TTL of a renewed lease. */
+  readonly ttl: number | undefined;
+}
+
+export interface Applied {
+  /** The number of the client's call, which travels in place of the revision of users. */
+  readonly call: number;
+  readonly request: Request;
+  readonly effect: Effect;
+}
+
+export function listRequests({ requests, results }: Outcome): Applied[] {
+  return requests.map((request, at) => {
+    const result = results[at] ?? new Refusal('request is too large');
+    const [error, done] = result instanceof Refusal ? [result.text] : ['', result];
+    const { revision, changes: changedKeys = 0, branch, ttls } = done ?? {};
+    const effect = { error, revision, changedKeys, succeeded: branch?.succeeded, ttl: ttls?.[0] };
+    return { call: Number(request.authRevision), request: toEtcd(decodeChange(request)), effect };
+  });
+}
+
+function toEtcd(change: Change): Request {
+  // A simulated client renews one lease on each stream.
+  if (change.$case === 'renew') return { $case: 'leaseKeepAlive', value: { ID: unpackIds(change.value)[0] as bigint } };
+  return change as Request;
+}
+
+/** A store between two commands. */
+export class InspectedStore {
+  readonly #state: StoreState;
+
+  constructor(state: StoreState) {
+    this.#state = state;
+  }
+
+  get revision(): number {
+    return this.#state.head.revision;
+  }
+
+  leases(): Set<bigint> {
+    return new Set(Array.from(this.#state.live.leases.all(), ({ id }) => id));
+  }
+
+  /** The answer has no header. */
+  range(request: RangeRequest): RangeResponse {
+    const answer = new Answer();
+    const fields = atOnce(answer.range(Reader.at(this.#state), request));
+    return RangeResponse.decode(answer.finish(new Uint8Array(0), fields) as Buffer);
+  }
+
+  /** The stored events of these revisions, both included, in the format of `eventOf`. */
+  events(from: number, to: number): string[] {
+    return this.#events(from, to).map(({ revision, key, version, value, lease }) =>
+      version === 0 ? `${revision} ${text(key)}` : `${revision} ${text(key)}=${text(value)} ${version} ${lease}`,
+    );
+  }
+
+  firstKeyChangedIn(revision: number): string | undefined {
+    const [event] = this.#events(revision, revision);
+    return event && text(event.key);
+  }
+
+  hashRows(): string {
+    const hash = createHash('sha256');
+    for (const { key, value } of this.#state.rows.range(new Uint8Array(0), END_OF_ROWS)) hash.update(key).update(value);
+    return hash.digest('hex');
+  }
+
+  #events(from: number, to: number): Event[] {
+    return [...this.#state.live.events.between({ revision: from, sub: 0 }, { revision: to + 1, sub: 0 })];
+  }
+}
