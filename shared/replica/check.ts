@@ -1,6 +1,7 @@
 /** Reads a whole log from the disk, to find damage before somebody needs the data (R16). */
+import { after } from '../base/bytes.ts';
 import { Contents, LogSnapshot } from './contents.ts';
-import { Damage } from './damage.ts';
+import { asDamage, Damage, ReplicaDamage } from './damage.ts';
 import { keys } from './keys.ts';
 import { DAMAGED } from './rows.ts';
 import type { LogContext, StoredLog } from './stored-log.ts';
@@ -13,30 +14,36 @@ export function* checkLog(log: StoredLog, context: LogContext): Generator<void, 
   for (let first = -1; first < log.progress.first && log.stopped?.isDamaged !== true;) {
     first = log.progress.first;
     try {
-      return yield* checkSnapshot(log, context);
+      let rest = yield* checkSnapshot(log, context);
+      while (rest !== undefined) rest = yield* checkSnapshot(log, context, rest);
+      return;
     } catch (error) {
-      log.onReadError(error);
+      log.onReadError(error instanceof ReplicaDamage ? error : asDamage(log.progress.name, error));
     }
   }
 }
 
-function* checkSnapshot(log: StoredLog, { rows, checkpoints }: LogContext): Generator<void, void> {
+/**
+ * If its snapshot is filling the disk, it returns the key at which to go on with a new one. From such a `start` on, only checksums are
+ * looked at: a missing row shows only if all rows are of one moment.
+ */
+function* checkSnapshot(log: StoredLog, { rows, checkpoints }: LogContext, start?: Uint8Array): Generator<void, Uint8Array | undefined> {
   const { name, number } = log.progress;
   if (rows.get(keys.progress(number)) === DAMAGED) throw new Damage(name, 'has a damaged row: its progress', 0);
   const withState = !log.isFreshlyLoaded;
-  // Only a snapshot shows that a row is missing.
   const snapshot = new LogSnapshot(rows, log.progress, checkpoints.slots);
   try {
-    const contents = new Contents(snapshot.progress, checkpoints.slots);
+    const contents = start ? undefined : new Contents(snapshot.progress, checkpoints.slots);
     let bytes = 0;
-    for (const row of snapshot.rows(withState)) {
-      contents.add(row);
+    for (const row of snapshot.rows(withState, start)) {
+      contents?.add(row);
       if ((bytes += row.key.length + row.value.length) < CHECKED_AT_ONCE) continue;
       bytes = 0;
       yield;
-      if (snapshot.disk.isTooCostly()) return;
+      if (snapshot.disk.isTooCostly()) return after(row.key);
     }
-    contents.finish(withState);
+    contents?.finish(withState);
+    return undefined;
   } finally {
     log.isFreshlyLoaded = false;
     snapshot.disk.close();

@@ -29,8 +29,8 @@ export class LogSnapshot {
     ({ view: this.#view, disk: this.disk } = rows.snapshot());
   }
 
-  /** Its rows in the order of their keys, without what was dropped. Throws `Damage` at a row that is not intact. */
-  *rows(withState = true): Generator<CheckedRow, void> {
+  /** Its rows from the key `start` on, in order and without what was dropped. Throws `Damage` at a row that is not intact. */
+  *rows(withState = true, start: Uint8Array = keys.identity()): Generator<CheckedRow, void> {
     const { name, number, next, sum } = this.progress;
     const spans: KeySpan[] = [
       [keys.batch(number, this.#firstBatch), keys.batch(number, next)],
@@ -39,8 +39,8 @@ export class LogSnapshot {
     ];
     if (withState && sum.version === STORE_SUM) spans.push(...divideStoreRows(this.#view, this.progress).finished);
     else if (withState) spans.push(keys.ofLog(KINDS.machine, number));
-    for (const span of spans)
-      for (const row of this.#view.range(...span)) {
+    for (const [from, below] of spans.filter(([, end]) => compareBytes(start, end) < 0))
+      for (const row of this.#view.range(compareBytes(start, from) > 0 ? start : from, below)) {
         const [kind] = row.key;
         if (row.value !== DAMAGED) yield row;
         else if (kind === KINDS.batch) {

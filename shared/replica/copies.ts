@@ -9,7 +9,7 @@ import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { checksumIn, seal } from './checksums.ts';
 import { Contents, LogSnapshot } from './contents.ts';
-import { Damage } from './damage.ts';
+import { asDamage } from './damage.ts';
 import { keys, KINDS, nameOfKind, PREFIX_BYTES } from './keys.ts';
 import { decodeProgress, encodeProgress } from './progress.ts';
 import type { Progress } from './progress.ts';
@@ -152,7 +152,8 @@ export class CopyIn {
     if (kind === KINDS.checkpoint) this.#requireSameHistory(rest, value);
     const key = keys.content(kind, this.number, rest);
     const sealed = seal(key, value);
-    this.#check(() => this.#requireProgress().contents.add({ key, value, checksum: checksumIn(key, sealed) }));
+    const { contents } = this.#requireProgress();
+    this.#check(() => contents.add({ key, value, checksum: checksumIn(key, sealed) }));
     rows.putSealed(key, sealed);
   }
 
@@ -175,7 +176,7 @@ export class CopyIn {
     try {
       check();
     } catch (error) {
-      throw error instanceof Damage ? this.#fault(error.what) : error;
+      throw this.#fault(asDamage(this.header.log, error).what);
     }
   }
 

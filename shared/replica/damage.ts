@@ -30,6 +30,11 @@ export class Damage extends Error {
   }
 }
 
+/** Rows with right checksums that cannot be read, for whatever reason, are damaged too. */
+export function asDamage(log: string, error: unknown): Damage {
+  return error instanceof Damage ? error : new Damage(log, `cannot be read: ${messageOf(error)}`);
+}
+
 /** A command or a store needs more memory or space than this learner has. Its log stops, although nothing is wrong with it. */
 export class TooLarge extends Error {
   override readonly name = 'TooLarge';
@@ -50,7 +55,7 @@ export function damagedRow(log: string, key: Uint8Array): Damage {
   return new Damage(log, `has a damaged row: ${describeRow(key)}`);
 }
 
-/** The rows of all logs may be damaged, not only single values. The store has failed, and its owner must end the process. */
+/** The rows of all logs may be damaged, not only single values. The replica has failed, and its owner must end the process. */
 export class ReplicaDamage extends SynodError {
   /** `what`: for example `data.mdb was cut off`. */
   constructor(folder: string, what: string, cause?: unknown) {

@@ -12,6 +12,7 @@ import type { SessionLimits } from '../machine/sessions.ts';
 import { Damage } from './damage.ts';
 import { DIGEST_OF_NOTHING, DigestChain } from './digest.ts';
 import type { CheckpointSpacing, Hash } from './digest.ts';
+import type { Change } from './disk.ts';
 import { storedBatches } from './entries.ts';
 import { keys, KINDS } from './keys.ts';
 import type { Progress } from './progress.ts';
@@ -73,9 +74,10 @@ export class LoadedLog {
   /** Writes the rows of the sessions that were used since the last time. Every change of a session counts as a use. */
   saveSessions(rows: Rows, log: Progress): void {
     const { sessions } = this;
-    for (const client of this.#expired) rows.put(keys.session(log.number, client), undefined);
+    const changes = Array.from(this.#expired, (client): Change => ({ key: keys.session(log.number, client), value: undefined }));
     for (const client of sessions.usedSince(log.saved))
-      rows.put(keys.session(log.number, client), sessions.exportSession(client));
+      changes.push({ key: keys.session(log.number, client), value: sessions.exportSession(client) });
+    rows.putAll(changes);
     this.#expired.clear();
     this.unsavedBytes = 0;
     [log.saved, log.expired, log.sessions] = [sessions.next, sessions.expired, sessions.size];

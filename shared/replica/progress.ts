@@ -2,6 +2,7 @@
 import { decodeText } from '../base/text.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { encodeText } from '../machine/json.ts';
+import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import type { SumVersion } from '../machine/row-sum.ts';
 
@@ -57,6 +58,8 @@ export function decodeProgress(number: number, row: Uint8Array, blockSlots: numb
     const [next, saved, expired] = [from.varint(), from.varint(), from.varint() - 1];
     const later: number[] = [];
     while (!from.ended) later.push(from.varint());
+    // 0.1.0 knew no state machines, and counted their commands as applied without running them.
+    if (later.length === 0 && next > 0 && name.startsWith(MACHINE_LOG_PREFIX)) return undefined;
     const [first = 0, high, low, bytes = NaN, sessions, version = 1, checkpoint = next - (next % blockSlots)] = later;
     const [byBytes, indexBytes = 0, source = 0] = later.slice(7);
     const state = { checkpoint, hasByteCheckpoints: byBytes === 1, sum: new RowSum(version as SumVersion, high, low) };

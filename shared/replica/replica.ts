@@ -213,11 +213,16 @@ export class Replica {
     if (log === undefined || log.stopped !== undefined) return;
     const missing = this.missingMachine(chosen.log);
     if (missing !== undefined) return void log.stop(missing);
-    if (log.store === undefined) return yield* log.apply(chosen);
-    if (log.store.needsLoad) yield* this.loadStore(chosen.log);
+    if (log.store?.needsLoad === true) yield* this.loadStore(chosen.log);
     const [version, indexBytes] = [log.progress.sum.version, log.progress.indexBytes];
-    yield* log.apply(chosen);
-    if (log.progress.sum.version !== version) this.#context.untidy.add(log);
+    try {
+      yield* log.apply(chosen);
+    } catch (error) {
+      // An entry cannot cause this, but a lack of memory can. Rows may now be ahead of the log's progress, and must not be saved.
+      this.#saver.fail(error as Error);
+      throw error;
+    }
+    if (log.progress.sum.version !== version && this.#withRows.has(log)) this.#context.untidy.add(log);
     if (log.progress.indexBytes > indexBytes) this.#fitIndexes();
   }
 

@@ -7,7 +7,7 @@ import { after } from '../base/bytes.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { Changes } from './changes.ts';
 import { CHECKSUM_BYTES, checksumIn, isIntact, seal, unseal } from './checksums.ts';
-import type { DiskSnapshot, DiskView, RowDisk } from './disk.ts';
+import type { Change, DiskSnapshot, DiskView, RowDisk } from './disk.ts';
 import type { KeySpan } from './keys.ts';
 
 /** No row is written empty, so an empty value stands for a row whose checksum is wrong. */
@@ -22,6 +22,8 @@ const PAGE_BYTES = 1024 * 1024;
 const ROW_BYTES = 1024;
 
 export class RowView {
+  /** It grows by the bytes of each row that is written, or read from the disk, and so tells a long job when to pause. */
+  workBytes = 0;
   protected readonly disk: DiskView;
   /** The older changes come first. */
   protected layers: readonly Changes[];
@@ -43,6 +45,7 @@ export class RowView {
         return change.value && { key, value: unseal(change.value), checksum: checksumIn(key, change.value) };
     }
     const sealed = this.disk.get(key);
+    this.workBytes += ROW_BYTES + (sealed?.length ?? 0);
     return sealed && check({ key, value: sealed }, false);
   }
 
@@ -74,13 +77,18 @@ export class RowView {
   #sealed(from: Uint8Array, below: Uint8Array): Iterable<Row> {
     const over = (rows: Iterable<Row>, layer: Changes): Iterable<Row> =>
       layer.size === 0 ? rows : layer.over(rows, from, below);
-    return this.layers.reduce(over, this.disk.range(from, below));
+    return this.layers.reduce(over, this.#onDisk(from, below));
+  }
+
+  *#onDisk(from: Uint8Array, below: Uint8Array): Iterable<Row> {
+    for (const row of this.disk.range(from, below)) {
+      this.workBytes += ROW_BYTES + row.value.length;
+      yield row;
+    }
   }
 }
 
 export class Rows extends RowView {
-  /** Bytes that were ever written. */
-  writtenBytes = 0;
   readonly #disk: RowDisk;
   /** The changes since the last transaction began. */
   #fresh = new Changes();
@@ -101,8 +109,14 @@ export class Rows extends RowView {
     this.putSealed(key, value && seal(key, value));
   }
 
+  /** Makes all these changes, or none if there is no memory for one of them. */
+  putAll(changes: readonly Change[]): void {
+    const sealed = changes.map(({ key, value }) => value && seal(key, value));
+    for (const [at, { key }] of changes.entries()) this.putSealed(key, sealed[at]);
+  }
+
   putSealed(key: Uint8Array, sealed: Uint8Array | undefined): void {
-    this.writtenBytes += ROW_BYTES + (sealed?.length ?? 0);
+    this.workBytes += ROW_BYTES + (sealed?.length ?? 0);
     this.#fresh.put({ key, value: sealed });
   }
 

@@ -2,7 +2,6 @@
  * One log in a replica. An entry is applied in memory and can be read at once; the next save brings it to the disk. A fault, such as
  * an entry that cannot be applied or a damaged row, stops this log and no other. A stopped log never goes on: a copy replaces it.
  */
-import { assert } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
 import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import { isProbeLog } from '../base/limits.ts';
@@ -14,7 +13,7 @@ import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
 import type { Applied } from '../machine/sessions.ts';
 import type { MachineOf } from '../machine/state-machine.ts';
 import { isStoreLog } from '../machine/stores.ts';
-import { Damage, ReplicaDamage, stoppedError, supersedes, TooLarge } from './damage.ts';
+import { asDamage, Damage, ReplicaDamage, stoppedError, supersedes, TooLarge } from './damage.ts';
 import { removeOldBatches } from './entries.ts';
 import { keys, KINDS } from './keys.ts';
 import { framedSize, LoadedLog } from './loaded-log.ts';
@@ -43,7 +42,7 @@ export interface LogContext extends LoadOptions, StoreOptions {
   readonly emit: (event: ReplicaEvent) => void;
 }
 
-/** Session rows are also written after this many bytes of entries, and a batch pauses after its commands have written as many. */
+/** Session rows are also written after this many bytes of entries, and a batch pauses after its commands have read or written as many. */
 const STEP_BYTES = 4 * 1024 * 1024;
 /** Checkpoints stay for this many slots after their entries have gone, so that a learner which is behind can still be compared. */
 const CHECKPOINTS_KEPT_SLOTS = 100_000;
@@ -105,13 +104,13 @@ export class StoredLog {
   *load(): Generator<void, void> {
     const { cache } = this.#context;
     while (this.#loaded === undefined && !this.#isClosed && this.stopped?.isDamaged !== true) {
-      const own = (this.#loading ??= this.#loadSessions());
       // The first step is all that most logs need. After it, a plain log finishes the load that has paused before it does its own.
-      if (own.next().done === true) return;
-      while (!this.hasRows && this.#loading === own && (cache.pausedLoad ??= own) !== own) {
-        if (cache.pausedLoad.next().done === true) cache.pausedLoad = undefined;
-        yield;
-      }
+      const other = this.#loading === undefined || this.hasRows ? undefined : cache.pausedLoad;
+      const own = (this.#loading ??= this.#loadSessions());
+      const steps = other ?? own;
+      if (steps.next().done !== true) cache.pausedLoad ??= this.hasRows ? undefined : own;
+      else if (steps === own) return;
+      else cache.pausedLoad = undefined;
       yield;
     }
   }
@@ -166,12 +165,12 @@ export class StoredLog {
     if (this.#isOver) return;
     const { rows, saver, cache, emit, saveSlots } = this.#context;
     const [log, loaded] = [this.progress, this.requireLoaded()];
-    assert(first === log.next, 'R11', () => `log "${log.name}" goes on at slot ${log.next}, not ${first}`);
+    if (first !== log.next) return void this.#stopForDamage(new Damage(log.name, `goes on at slot ${log.next}, not ${first}`));
     const values = given.values();
     // A length can be encoded in more bytes than necessary, which must not affect the digest.
     const batch =
       values.reduce((sum, value) => sum + framedSize(value), 0) === given.bytes.length ? given : Batch.of(values);
-    let [slot, at, pauseAt] = [first, 0, rows.writtenBytes + STEP_BYTES];
+    let [slot, at, pauseAt] = [first, 0, rows.workBytes + STEP_BYTES];
     let exceptions = new Map<number, Applied>();
     // A save may come at any pause, so the entries that are applied by then are recorded first.
     const record = (): void => {
@@ -187,13 +186,13 @@ export class StoredLog {
         const entry = readEntry(log.name, slot, bytes);
         if (this.machine ?? this.store) this.#beforeCommand = loaded.sessions.fingerprint();
         const applied = loaded.sessions.apply(slot, entry);
-        const work = this.#workFor(entry, applied, rows.writtenBytes >= pauseAt);
+        const work = this.#workFor(entry, applied, rows.workBytes >= pauseAt);
         let step = work?.next();
         for (; step?.done === false; step = work?.next()) {
           record();
           yield;
           if (this.#isOver) return;
-          pauseAt = rows.writtenBytes + STEP_BYTES;
+          pauseAt = rows.workBytes + STEP_BYTES;
         }
         this.#beforeCommand = undefined;
         if (isUnusual(slot, applied)) exceptions.set(slot - log.next, applied);
@@ -355,8 +354,7 @@ export class StoredLog {
 
   #stopForDamage(error: unknown): Stopped {
     if (error instanceof ReplicaDamage) this.#context.saver.fail(error);
-    const damage =
-      error instanceof Damage ? error : new Damage(this.progress.name, `cannot be read: ${messageOf(error)}`);
+    const damage = asDamage(this.progress.name, error);
     return this.stop(damage.message, true, damage.slot);
   }
 

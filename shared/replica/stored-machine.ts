@@ -55,7 +55,7 @@ export class StoredMachine {
         if (value !== undefined) difference.count(key, PREFIX_BYTES, value, 1);
         if (at % READ_AT_ONCE === READ_AT_ONCE - 1) yield;
       }
-      for (const { key, value } of changes) this.#rows.put(key, value);
+      this.#rows.putAll(changes);
       this.#log.sum.join(difference);
       return result;
     } finally {

@@ -56,9 +56,6 @@ export class StoredStore {
   *load(): Generator<void, void> {
     const [rows, log] = [this.#replicaRows, this.#log];
     const { finished, unfinished } = divideStoreRows(rows, log);
-    const leftBehind: Uint8Array[] = [];
-    for (const span of unfinished) yield* rows.scan(...span, ({ key }) => leftBehind.push(key));
-    for (const key of leftBehind) rows.put(key, undefined);
     const state = new StoreState(this.#rows);
     const found = new RowSum(STORE_SUM);
     for (const span of finished)
@@ -68,6 +65,10 @@ export class StoredStore {
         state.loadRow(partOf(key, PREFIX_BYTES), value);
       });
     if (!found.equals(log.sum)) throw new Damage(log.name, ROWS_DIFFER);
+    // This comes after the check, because without its head a damaged store would take all its events for unfinished ones.
+    const leftBehind: Uint8Array[] = [];
+    for (const span of unfinished) yield* rows.scan(...span, ({ key }) => leftBehind.push(key));
+    for (const key of leftBehind) rows.put(key, undefined);
     this.state = state;
   }
 

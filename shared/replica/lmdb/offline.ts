@@ -1,5 +1,4 @@
 /** The disk of a learner that does not run, for a restore. It may be the only one, and one that its learner refuses. Nothing is changed. */
-import { compareBytes } from '../../base/batch.ts';
 import { briefPart } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { isIntact } from '../checksums.ts';
@@ -14,7 +13,7 @@ export class OfflineDisk extends LmdbDisk {
   readonly hasChecksums: boolean;
   readonly #scans: boolean;
   #seal = (row: Row): Row => row;
-  #progressRows: Row[] | undefined;
+  #progressRows: Map<number, Row> | undefined;
 
   /** A search for the logs would end at a key that has changed, and miss the logs behind it. With `scans`, the whole file is read. */
   constructor(folder: string, scans: boolean) {
@@ -26,13 +25,15 @@ export class OfflineDisk extends LmdbDisk {
   }
 
   override get(key: Uint8Array): Uint8Array | undefined {
+    // A lookup might find another row, whose key has changed to this one.
+    if (key[0] === KINDS.progress && this.#progressRows !== undefined) return this.#progressRows.get(logInKey(key))?.value;
     const value = super.get(key);
     return value && this.#seal({ key, value }).value;
   }
 
   override range(from: Uint8Array, below: Uint8Array): Iterable<Row> {
     const isListOfLogs = from[0] === KINDS.progress && below[0] === KINDS.progress + 1;
-    if (this.#scans && isListOfLogs) return (this.#progressRows ??= findProgressRows(this.all()));
+    if (this.#scans && isListOfLogs) return (this.#progressRows ??= findProgressRows(this.all())).values();
     return Iterator.from(super.range(from, below)).map(this.#seal);
   }
 
@@ -52,7 +53,7 @@ export class OfflineDisk extends LmdbDisk {
 }
 
 /** A log gets a damaged row if it has two, or if it has other rows and none. */
-function findProgressRows(rows: Iterable<Row>): Row[] {
+function findProgressRows(rows: Iterable<Row>): Map<number, Row> {
   const sound = new Map<number, Uint8Array>();
   const [numbers, discarded] = [new Set<number>(), new Set<number>()];
   for (const { key, value } of rows) {
@@ -65,6 +66,6 @@ function findProgressRows(rows: Iterable<Row>): Row[] {
       numbers.add(number);
   }
   const logs = [...numbers].filter((number) => sound.has(number) || !discarded.has(number));
-  const found = logs.map((number) => ({ key: keys.progress(number), value: sound.get(number) ?? DAMAGED }));
-  return found.sort((a, b) => compareBytes(a.key, b.key));
+  logs.sort((a, b) => a - b);
+  return new Map(logs.map((number) => [number, { key: keys.progress(number), value: sound.get(number) ?? DAMAGED }]));
 }
