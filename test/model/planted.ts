@@ -149,8 +149,8 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a command that is chosen twice is executed twice',
     world: 'counters',
-    find: "this.machine !== undefined && entry.kind === 'command' && applied.kind === 'applied'",
-    replace: "this.machine !== undefined && entry.kind === 'command' && applied.kind !== 'refused'",
+    find: "entry.kind !== 'command' || kind !== 'applied') return undefined;",
+    replace: "entry.kind !== 'command' || kind === 'refused') return undefined;",
   },
   {
     name: 'a closed acceptor still votes',

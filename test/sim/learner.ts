@@ -35,6 +35,8 @@ import type { StoreSetup } from './store/plan.ts';
 /** Mean milliseconds of a transaction and of a flush. */
 const COMMIT_MS = 1.5;
 const FLUSH_MS = 5;
+/** The longest pause within a command of the store. Milliseconds. */
+const PAUSE_MS = 40;
 const READ_MS = 1_500;
 const SESSIONS_MS = 200;
 /** A stream that loses a message breaks, and is opened again within this time. Milliseconds. */
@@ -319,7 +321,7 @@ export class SimLearner extends SimNode {
       log: this.#log(),
       timing: DEFAULT_TIMING,
       // A slice ends after a few steps, so that much happens between those of a long command.
-      scheduler: schedulerOn((callback) => clock.after(0, callback), 3),
+      scheduler: schedulerOn((callback) => clock.after(this.#pauseMs(), callback), 3),
       proposers: new SimProposers(this, () => this.lives(start)),
       newKey: () => Buffer.from(hex(prng, 2 * CLIENT_KEY_BYTES), 'hex'),
       soon: (callback) => {
@@ -360,6 +362,11 @@ export class SimLearner extends SimNode {
         if (this.lives(start)) world.fail(error);
       },
     };
+  }
+
+  /** A pause within a command of the store takes time, so that reads, saves and crashes can fall into it. */
+  #pauseMs(): number {
+    return this.#node?.replica.isInCommand(STORE) === true ? this.prng.next() * PAUSE_MS : 0;
   }
 
   #log(): Log {

@@ -579,6 +579,13 @@ export class Oracle {
       if (chosen !== undefined && chosen.configuration < configuration) yield [slot, chosen.value];
   }
 
+  /** The value of a slot that some learner has applied. */
+  chosenIn(name: string, slot: number): Uint8Array {
+    const value = this.#logs.get(name)?.slots.get(slot)?.chosen?.value;
+    if (value === undefined) throw new Violation(`R9: slot ${slot} of ${name} is applied, and nothing is chosen there`);
+    return Buffer.from(value, 'latin1');
+  }
+
   /** Positions of the acceptors whose votes in a slot at a ballot were seen to leave them, as a set of bits. */
   votersOf(name: string, slot: number, ballot: Ballot): number {
     let voters = 0;

@@ -107,8 +107,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'one bad log ends the learner',
-    find: 'if (halt !== undefined) this.#stop(entry, halt);',
-    replace: "if (halt !== undefined) this.#tell({ kind: 'failed', error: new Error(halt) });",
+    find: 'if (error instanceof UnknownEntry) return void this.stop(error.message);',
+    replace: 'if (error instanceof UnknownEntry) return this.#context.saver.fail(error);',
   },
   {
     name: 'a learner counts votes without their ballot',
@@ -236,34 +236,34 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replace: '',
   },
   {
-    name: 'what was chosen while a copy broke off is not learned again',
-    find: 'this.#inbox.handleNow({ kind: isReplaced',
-    replace: 'if (isReplaced) this.#inbox.handleNow({ kind: isReplaced',
+    name: 'after a copy, the learner goes on where it was before',
+    find: "this.#inbox.handleNow({ kind: 'replaced', log: log.name, next });",
+    replace: '',
   },
   {
-    name: 'a copy that breaks off keeps its log for itself',
-    find: '      this.#resume(log, isReplaced);',
-    replace: '      if (isReplaced) this.#resume(log, isReplaced);',
+    name: 'a copy that breaks off is never tried again',
+    find: 'this.#running.delete(log);\n        for (const next',
+    replace: "if (outcome !== 'failed') this.#running.delete(log);\n        for (const next",
   },
   {
     name: 'slots count as held before they are flushed',
-    find: "await this.#try(buffer.flush(), 'synced');",
+    find: "await this.#disk.flush().catch((error: unknown) => this.#onError(error, 'synced'));",
     replace: '',
   },
   {
     name: 'a copy lacks the rows of the state machine',
-    find: '[KINDS.state, ...CONTENT_KINDS])\n    for (const { key, value } of snapshot',
-    replace: '[KINDS.state, ...CONTENT_KINDS.slice(0, 3)])\n    for (const { key, value } of snapshot',
+    find: 'for (const { key, value } of this.#snapshot.rows())',
+    replace: 'for (const { key, value } of this.#snapshot.rows(false))',
   },
   {
     name: 'entries are dropped that the learner needs to load the log',
-    find: 'return entry.next - (entry.next % this.#ports.block);',
-    replace: 'return entry.next;',
+    find: 'Infinity : below, upTo, log.checkpoint);',
+    replace: 'Infinity : below, upTo, log.next);',
   },
   {
     name: 'a command that is chosen twice is executed twice',
-    find: "this.machine !== undefined && entry.kind === 'command' && applied.kind === 'applied'",
-    replace: "this.machine !== undefined && entry.kind === 'command' && applied.kind !== 'refused'",
+    find: "entry.kind !== 'command' || kind !== 'applied') return undefined;",
+    replace: "entry.kind !== 'command' || kind === 'refused') return undefined;",
     isSeldom: true,
   },
   {
@@ -273,12 +273,12 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a command that waits for its end is saved as applied',
-    find: 'if (result === undefined) report(slot);',
-    replace: 'if (result === undefined) report(slot + 1);',
+    find: '          record();\n          yield;',
+    replace: '          slot++;\n          record();\n          slot--;\n          yield;',
   },
   {
     name: 'session rows on disk keep sessions that have expired',
-    find: 'if (number < this.saved) this.expired.add(client);',
+    find: 'if (number < log.saved) this.#expired.add(client);',
     replace: '',
   },
   {

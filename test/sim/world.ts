@@ -25,6 +25,9 @@ import { SimProposer } from './proposer.ts';
 import { QuorumSets, settingOf } from './quorums.ts';
 import { Schedule } from './schedule.ts';
 import { StoreClients } from './store/clients.ts';
+import { pauseOftenWhile } from './store/inspect.ts';
+import { STORE } from './store/node.ts';
+import { OldCommands } from './store/old-commands.ts';
 import { StoreOracle } from './store/oracle.ts';
 import type { Watch } from './trace-watch.ts';
 
@@ -134,8 +137,11 @@ class Run implements World {
   }
 
   #makeStore(): StoreOracle {
+    // A learner with the smallest queue waits for a save at each pause, and would never catch up with clients that ask again.
+    pauseOftenWhile(() => this.schedule.now < this.setup.faultsMs);
     return new StoreOracle({
       drift: this.setup.drift,
+      oldCommands: new OldCommands(this.limits, (slot) => this.oracle.chosenIn(STORE, slot)),
       now: () => this.schedule.now,
       count: (what) => {
         this.count(what);

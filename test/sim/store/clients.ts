@@ -12,6 +12,7 @@ import type { SimLearner } from '../learner.ts';
 import type { World } from '../node.ts';
 import type { Part } from '../plan.ts';
 import type { SimStore } from './node.ts';
+import { encodeOldCommand } from './old-commands.ts';
 import type { Call, StoreOracle } from './oracle.ts';
 
 /** How long a client waits for an answer, and before it asks again. Milliseconds. */
@@ -28,6 +29,7 @@ export class StoreClients {
   readonly #prng: Prng;
   readonly #watches: StoreWatch[] = [];
   #open = 0;
+  #oldPuts = 0;
 
   constructor(world: World, oracle: StoreOracle) {
     this.#world = world;
@@ -47,7 +49,8 @@ export class StoreClients {
 
   do(part: Extract<Part, { readonly kind: 'store' | 'store-watch' }>): void {
     const learner = this.#world.learners.find(({ id }) => id === part.learner) ?? this.#another();
-    if (part.kind === 'store') {
+    if (part.kind === 'store' && part.isOld === true) this.#proposeOld(part.call, learner);
+    else if (part.kind === 'store') {
       this.#open++;
       this.#ask(part.call, learner);
     } else this.#watches.push(new StoreWatch(this.#world, this.#oracle, part, learner));
@@ -55,6 +58,17 @@ export class StoreClients {
 
   #another(): SimLearner {
     return this.#prng.pick(this.#world.learners);
+  }
+
+  #proposeOld(what: StoreCall, learner: SimLearner): void {
+    if (what.do === 'get') return;
+    const { number } = this.#oracle.begin(learner.name);
+    // No client has heard of a revision yet, so the number of puts stands for it.
+    if (what.do === 'put') this.#oldPuts++;
+    const command = encodeOldCommand(number, requestOf(what, this.#oldPuts, String(number)));
+    learner.receive(() => {
+      learner.withStore((store) => store.proposeOld(command).then(() => () => undefined));
+    });
   }
 
   #ask(what: StoreCall, learner: SimLearner): void {

@@ -10,19 +10,26 @@ import { unpackIds } from '../../../shared/kv/leases.ts';
 import { Reader } from '../../../shared/kv/reader.ts';
 import { END_OF_ROWS } from '../../../shared/kv/rows.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
-import { atOnce, PAGE, Pace } from '../../../shared/kv/steps.ts';
+import { atOnce, Pace } from '../../../shared/kv/steps.ts';
 import { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../linear/store/messages.ts';
 import { text } from '../../linear/store/model.ts';
 
-// A store pauses after hundreds of keys, and a plan has six. Here it pauses after every second key and after every request, so that
-// reads, saves, copies and crashes fall into the middle of commands.
+let isPausingOften = (): boolean => false;
 // eslint-disable-next-line @typescript-eslint/unbound-method
 const { isPauseAfter } = Pace.prototype;
-Pace.prototype.isPauseAfter = function (this: Pace, bytes, rows = 1): boolean {
-  return isPauseAfter.call(this, bytes, (rows * PAGE) / 2);
+Pace.prototype.isPauseAfter = function (this: Pace, bytes, rows): boolean {
+  return isPauseAfter.call(this, bytes, rows) || isPausingOften();
 };
+
+/**
+ * A store pauses after hundreds of keys, and a plan has six. While `condition` holds, all stores of this process pause wherever they
+ * can, so that reads, saves, copies and crashes fall into the middle of commands. A process must run one plan at a time.
+ */
+export function pauseOftenWhile(condition: () => boolean): void {
+  isPausingOften = condition;
+}
 
 /** What every learner knows of a result. Only the learner that answers builds the response. */
 export interface Effect {

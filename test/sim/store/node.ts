@@ -3,7 +3,7 @@ import { Compactor } from '../../../services/learner/etcd/compactor.ts';
 import { nodeCryptography } from '../../../services/learner/etcd/grpc/cryptography.ts';
 import { kvService } from '../../../services/learner/etcd/kv.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
-import { StoreNode } from '../../../services/learner/etcd/node.ts';
+import { CALL_MS, StoreNode } from '../../../services/learner/etcd/node.ts';
 import type { StoreNodePorts } from '../../../services/learner/etcd/node.ts';
 import { Secrets } from '../../../services/learner/etcd/secrets.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
@@ -133,6 +133,15 @@ export class SimStore {
     const hasResponse = $case !== 'compaction' && $case !== 'leaseRevoke';
     const response = hasResponse ? ({ $case, value: answer } as Response) : undefined;
     return { revision: answer.header.revision, response };
+  }
+
+  /** A command of version 9 has no result, so its proposal always ends in an error. */
+  async proposeOld(command: Uint8Array): Promise<void> {
+    try {
+      await this.#ports.learner.logs.of(STORE).execute(command, { timeoutMs: CALL_MS });
+    } catch (error) {
+      if (!(error instanceof SynodError)) throw error;
+    }
   }
 
   read(request: RangeRequest): Promise<Read> {

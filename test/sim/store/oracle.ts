@@ -12,6 +12,7 @@ import type { Readable } from '../../linear/store/model.ts';
 import { eventOf, whyNot } from '../../linear/store/watched.ts';
 import type { Heard, Watch } from '../../linear/store/watched.ts';
 import type { Applied, Effect, InspectedStore } from './inspect.ts';
+import type { OldCommands } from './old-commands.ts';
 
 /** One call of a client. */
 export interface Call {
@@ -45,6 +46,7 @@ export interface StoreOracleOptions {
   readonly violation: (text: string) => void;
   /** Clocks run up to so many times as fast or as slow. */
   readonly drift: number;
+  readonly oldCommands: OldCommands;
 }
 
 const ZERO = Uint8Array.of(0);
@@ -114,6 +116,7 @@ export class StoreOracle {
     const { model } = this;
     // Another one is ahead by the last command.
     if (next <= this.#lastSlot) return;
+    this.#runOld(next);
     const all = RangeRequest.fromPartial({ key: ZERO, rangeEnd: ZERO });
     const from = Math.max(1, model.compacted);
     const found = [store.revision, store.range(all), store.events(from, Number.MAX_SAFE_INTEGER - 1)];
@@ -128,6 +131,7 @@ export class StoreOracle {
   }
 
   #run(learner: string, slot: number, requests: readonly Applied[], store: InspectedStore): void {
+    this.#runOld(slot);
     for (const { call, request, effect } of requests) {
       const expected = this.#runRequest(slot, call, request);
       if (shown(effect) !== shown(expected))
@@ -138,6 +142,15 @@ export class StoreOracle {
     this.#end(learner, slot, store);
     this.#lastSlot = slot;
     for (const { isDue, judge } of this.#deferred.splice(0)) this.#judgeWhen(isDue, judge);
+  }
+
+  /** Commands of version 9 take effect until the first newer one has converted the store, and have no effect after it. */
+  #runOld(below: number): void {
+    const isConverted = this.#lastSlot >= 0;
+    for (const { slot, call, request } of this.#options.oldCommands.takeBelow(below)) {
+      if (!isConverted) this.#runRequest(slot, call, request);
+      this.#options.count(`store: old command ${isConverted ? 'after' : 'before'} the conversion`);
+    }
   }
 
   #runRequest(slot: number, call: number, request: Request): Effect {

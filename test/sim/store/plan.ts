@@ -9,11 +9,12 @@ export interface StoreSetup {
   readonly keepMs: number | undefined;
   readonly keepRevisions: number | undefined;
   /** The store begins with commands of version 9, and some more of them come after its conversion. */
-  readonly isUpgraded?: boolean;
+  readonly isUpgraded: boolean;
 }
 
 export type StoreDoing =
-  | { readonly kind: 'store'; readonly learner: number; readonly call: StoreCall }
+  /** `isOld`: the learner proposes it in a command of version 9, and nobody waits for an answer. */
+  | { readonly kind: 'store'; readonly learner: number; readonly call: StoreCall; readonly isOld?: true }
   | {
       readonly kind: 'store-watch';
       readonly learner: number;
@@ -41,6 +42,25 @@ export function drawStore(prng: Prng, setup: Setup, parts: Part[]): void {
   for (let i = prng.below(3); i > 0; i--) drawWatches(prng, at(), learner(), parts);
   askAfterStarts(prng, parts);
   for (let lease = prng.below(4); lease > 0; lease--) drawLease(prng, setup, lease, parts);
+  if (setup.store?.isUpgraded === true) drawUpgrade(prng, setup, parts);
+}
+
+/** Until some moment, all changes are old commands and nobody reads. Then the first call converts the store, and old commands still come. */
+function drawUpgrade(prng: Prng, setup: Setup, parts: Part[]): void {
+  const upgradeAt = setup.faultsMs * (0.3 + 0.4 * prng.next());
+  for (const [number, part] of parts.entries()) {
+    if (part.at >= upgradeAt || (part.kind !== 'store' && part.kind !== 'store-watch')) continue;
+    const isChange = part.kind === 'store' && part.call.do !== 'get';
+    parts[number] = isChange ? { ...part, isOld: true } : { ...part, at: upgradeAt + prng.next() * 300 };
+  }
+  const add = (at: number, call: StoreCall, isOld: boolean): void => {
+    parts.push({ at, kind: 'store', learner: 1 + prng.below(setup.learners), call, ...(isOld && { isOld }) });
+  };
+  for (const key of KEYS) add(prng.next() * upgradeAt * 0.7, { do: 'put', key }, true);
+  add(upgradeAt * (0.7 + 0.3 * prng.next()), { do: 'delete', key: prng.pick(KEYS), end: 'z' }, true);
+  add(upgradeAt, { do: 'get', key: 'a', end: '\0' }, false);
+  for (let i = 0; i < 4; i++)
+    add(upgradeAt + prng.next() ** 2 * (setup.faultsMs - upgradeAt), { do: 'put', key: prng.pick(KEYS) }, true);
 }
 
 /** Several at one learner read together what is behind. */

@@ -29,27 +29,70 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a learner that is cut off answers linearizable reads (etcd 20418)',
-    find: "if (consistency === 'linearizable') await this.node.barrier(call.timeoutMs);",
-    replace: "if (consistency === 'linearizable') await this.node.ready(call.timeoutMs);",
+    find: "if (consistency === 'linearizable' || this.#isBehindToken(call)) {",
+    replace: 'if (this.#isBehindToken(call)) {',
   },
   {
     name: 'a learner that was paused ends leases: two count the same time (etcd 15247)',
-    find: 'this.isMoved = elapsedMs > 0 && clock === head.clock;',
-    replace: 'this.isMoved = elapsedMs > 0;',
+    find: 'if (this.isMoved) head.clock += Math.min(elapsedMs, head.stepMax);\n  }\n\n  /** The deadline',
+    replace:
+      'if ((this.isMoved = elapsedMs > 0)) head.clock += Math.min(elapsedMs, head.stepMax);\n  }\n\n  /** The deadline',
   },
   {
     name: 'learners differ, because one has more time than another (etcd 14571)',
-    find: 'if (events.length === count ||',
-    replace: 'if (events.length >= 1 + Math.random() * 9 ||',
+    find: 'if (seen++ === count || bytes >= SWEPT_BYTES_MAX) {',
+    replace: 'if (seen++ >= 1 + Math.random() * 9) {',
   },
   {
-    name: 'readers see a large deletion before its revision',
-    find: 'mark.revision <= revision && overlap(mark, covered)',
-    replace: 'overlap(mark, covered)',
+    name: 'a revision is published before the end of its request',
+    find: 'if (pace.isPauseAfter(key.length)) yield;\n      }\n      if (next',
+    replace:
+      'if (!pace.isPauseAfter(key.length)) continue;\n        this.#store.head.revision++;\n        yield;\n        this.#store.head.revision--;\n      }\n      if (next',
   },
   {
     name: 'a lease ends though it was renewed',
-    find: 'renewals.lastOf(keyOf(id))?.deadline ?? 0',
-    replace: '0',
+    find: 'page.setFloat64(at + DEADLINE_AT, Math.max(page.getFloat64(at + DEADLINE_AT), deadlineIn(ttl)));',
+    replace: '',
+  },
+  {
+    name: 'readers see the events of a request before its revision is published',
+    find: 'return new Reader(store, { revision: at + 1, sub: 0 });',
+    replace: 'return new Reader(store, { revision: at + (wanted <= 0n && store.isChanging ? 2 : 1), sub: 0 });',
+  },
+  {
+    name: 'a start keeps the events that were not published',
+    find: 'const { finished, unfinished } = divideStoreRows(rows, log);',
+    replace:
+      'const divided = divideStoreRows(rows, log);\n    const [finished, unfinished] = [[...divided.finished, ...divided.unfinished], []];',
+  },
+  {
+    name: 'a sweep goes one revision beyond the compaction',
+    find: 'between(head.sweepAt, { revision: head.compacted + 1, sub: 0 })',
+    replace: 'between(head.sweepAt, { revision: head.compacted + 2, sub: 0 })',
+  },
+  {
+    name: 'a sweep removes the deletions at the revision of the compaction (etcd 18089)',
+    find: 'if (event.version === 0 && event.revision < compacted) {',
+    replace: 'if (event.version === 0) {',
+  },
+  {
+    name: 'a page of leases is saved only once',
+    find: 'else this.#rows.set(key, new Uint8Array(page.buffer));',
+    replace: 'else if (this.#rows.get(key) === undefined) this.#rows.set(key, new Uint8Array(page.buffer));',
+  },
+  {
+    name: 'an old command takes effect after the conversion',
+    find: 'if (this.state === undefined) yield* this.#oldStore().apply(payload);',
+    replace: 'yield* this.#oldStore().apply(payload);',
+  },
+  {
+    name: 'the conversion loses the deletions that marks stand for',
+    find: 'yield* copyEvents(rows, store.live, marks);',
+    replace: 'yield* copyEvents(rows, store.live, []);',
+  },
+  {
+    name: 'the conversion loses the leases',
+    find: 'yield* copyLeases(rows, store.live);',
+    replace: '',
   },
 ];
