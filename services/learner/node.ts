@@ -214,7 +214,7 @@ export class LearnerNode {
 
     for (const { log: name, next, source } of replica.logs()) {
       this.machine.restore(name, next);
-      this.agreement.copied(id, name, source);
+      this.agreement.copied(id, name, source, next);
     }
     replica.listen((event) => this.#onReplica(event));
     for (const stopped of [...replica.stopped()]) this.followed.transition(stopped.log, { kind: 'fault', stopped });
@@ -383,7 +383,7 @@ export class LearnerNode {
     const { name, majority } = log;
     this.replica.adopt(copy, learner);
     this.agreement.doubt(name);
-    this.agreement.copied(this.id, name, this.replica.progress(name)?.source ?? 0);
+    this.agreement.copied(this.id, name, this.replica.progress(name)?.source ?? 0, copy.header.next);
     if (name === RETENTION_LOG) this.retention.readAgain();
     this.followed.transition(name, { kind: 'copied' });
     this.applier.replaced(log);

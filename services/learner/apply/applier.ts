@@ -283,12 +283,10 @@ export class Applier {
     return [...new Set([...inLongCommand.map(({ name }) => name), ...this.#node.backlog.withoutSpace])];
   }
 
-  /** The same, and the logs that wait behind them for memory or for room in the queue. What waits only for a save goes on soon. */
+  /** The same, and the logs that wait behind them for room in the queue. What waits only for a save goes on soon. */
   withoutFetches(): string[] {
     const heldUp = this.heldUp();
-    if (heldUp.length === 0) return [];
-    const waiting = [...this.#busy].filter((log) => this.#waitsForMemory(log)).map(({ name }) => name);
-    return [...new Set([...heldUp, ...waiting, ...this.#withoutRoom()])];
+    return heldUp.length === 0 ? [] : [...new Set([...heldUp, ...this.#withoutRoom()])];
   }
 
   /** What a log waits for, for people; empty if it waits for nothing. */

@@ -50,6 +50,8 @@ interface Compared {
   readonly reports: Map<number, Report>;
   /** The most that a learner had on disk when DNS stopped listing it. */
   heldByUnlisted: number;
+  /** If the log here is an unconfirmed copy, this learner has applied the slots from this one on itself. */
+  copiedBelow: number;
 }
 
 function differsIn({ mine, theirs }: Divergence, learner: number): boolean {
@@ -172,24 +174,26 @@ export class Agreement {
     return true;
   }
 
-  /** The log of a learner, which may be this one, is an unconfirmed copy from `source`; 0 if it is not. */
-  copied(learner: number, log: string, source: number): void {
-    if (source !== 0 || this.#logs.get(log)?.reports.has(learner) === true)
-      this.#reportOf(learner, log).source = source;
+  /** The log of a learner, which may be this one, is an unconfirmed copy from `source`; 0 if it is not. `next` is at or after its end. */
+  copied(learner: number, log: string, source: number, next = 0): void {
+    if (source === 0 && this.#logs.get(log)?.reports.has(learner) !== true) return;
+    this.#reportOf(learner, log).source = source;
+    if (learner === this.#self) this.#comparedOf(log).copiedBelow = next;
   }
 
-  isCopy(learner: number, log: string): boolean {
-    return (this.#logs.get(log)?.reports.get(learner)?.source ?? 0) !== 0;
-  }
-
-  /** Whether enough learners share this learner's state that it no longer matters where it came from: a majority, or all others. */
+  /**
+   * Whether it no longer matters where this learner's copy came from: all other learners have the same state, or a majority of learners
+   * that are no copies. The source alone is never enough, and neither is a digest that covers only a part of the copy.
+   */
   isConfirmed(log: string): boolean {
-    const equal = [...(this.#logs.get(log)?.reports.values() ?? [])].filter((report) => report.equal !== undefined);
-    return equal.length >= Math.min(this.#learners - 1, Math.floor(this.#learners / 2) + 1);
+    const { reports, copiedBelow } = this.#comparedOf(log);
+    const equal = [...reports.values()].filter((report) => (report.equal?.slot ?? -1) >= copiedBelow);
+    const originals = equal.filter(({ source }) => source === 0);
+    return equal.length >= Math.max(2, this.#learners - 1) || originals.length > Math.max(1, this.#learners / 2);
   }
 
   #comparedOf(log: string): Compared {
-    return this.#logs.getOrInsertComputed(log, () => ({ agreed: 0, reports: new Map(), heldByUnlisted: 0 }));
+    return this.#logs.getOrInsertComputed(log, () => ({ agreed: 0, reports: new Map(), heldByUnlisted: 0, copiedBelow: 0 }));
   }
 
   #reportOf(learner: number, log: string): Report {

@@ -27,7 +27,7 @@ interface Node {
 export const KEPT_BYTES_MAX = 128 * 1024 * 1024;
 const BARRIER_MS = 5_000;
 /** Loading a log to drop its entries writes its session rows, so that waits while this much is unsaved (R14). */
-const UNSAVED_BYTES = 4 * 1024 * 1024;
+export const UNSAVED_BYTES = 4 * 1024 * 1024;
 
 export class Retention {
   readonly #node: Node;

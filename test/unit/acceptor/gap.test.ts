@@ -165,13 +165,12 @@ describe('a member stores a configuration and its journal', () => {
 test('a learner tells a new stream of very many logs a part at a time, each with what it holds by then', () => {
   const logs = Array.from({ length: 5_000 }, (_, at) => ({ log: `l${at}`, held: 1 }));
   const told: { log: string; held: number }[] = [];
-  const parts = [
-    { logs: () => logs },
-    { agreed: () => 0 },
-    { all: [], send: (_: number, report: (typeof told)[number]) => told.push(report) },
-    { names: () => [], takeChanged: () => [] },
-  ];
-  const reports = new HeldReports(...(parts as unknown as ConstructorParameters<typeof HeldReports>));
+  const reports = new HeldReports({
+    replica: { logs: () => logs },
+    agreement: { agreed: () => 0 },
+    acceptors: { all: [], send: (_: number, report: (typeof told)[number]) => told.push(report) },
+    followed: { stoppedNames: () => [], find: () => undefined },
+  } as never);
   reports.tellAll(0);
   expect(told).toHaveLength(2_000);
   logs.at(-1)!.held = 7;

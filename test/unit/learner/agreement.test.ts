@@ -1,12 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { Comparison } from '../../../services/learner/compare/comparison.ts';
-import type { ComparisonPorts, Comparisons } from '../../../services/learner/compare/comparison.ts';
-import { StoppedLogs } from '../../../services/learner/stopped.ts';
-import { Waiting } from '../../../services/learner/waiting.ts';
+import type { Compared, Comparisons } from '../../../services/learner/compare/comparison.ts';
 import { schedulerOn } from '../../support/learner-ports.ts';
-import { ManualClock } from '../../support/manual-clock.ts';
-import { silentLog } from '../../support/silent-log.ts';
 
 const A = new Uint8Array(32).fill(1);
 const B = new Uint8Array(32).fill(2);
@@ -271,70 +267,42 @@ describe('R11, among learners', () => {
   });
 });
 
-/** What a learner says of a stopped log is true: what it still gives is sound, and a log that goes on again is not stopped. */
-describe('logs that are stopped', () => {
-  const differs = (slot: number) => ({ log: 'x', slot, reason: 'digests differ' });
-  const damaged = (slot: number) => ({ log: 'x', slot, reason: 'a damaged row' });
-  const stoppedLogs = () => new StoppedLogs(silentLog, new Waiting(new ManualClock()));
-
-  test('a log that had no place goes on once there is one, and one that stopped for another reason does not', () => {
-    const stopped = stoppedLogs();
-    stopped.halt({ log: 'full', slot: 0, reason: 'no place', isFull: true });
-    stopped.halt(damaged(3));
-    expect([stopped.resumeFull(), stopped.list().map(({ log }) => log)]).toEqual([['full'], ['x']]);
-  });
-
-  test('a log that was ended is no longer diverged', () => {
-    const stopped = stoppedLogs();
-    stopped.differ([differs(256)]);
-    expect([stopped.length, stopped.agrees]).toEqual([1, false]);
-    stopped.ended('x');
-    expect([stopped.length, stopped.agrees]).toEqual([0, true]);
-  });
-
-  test('of two reasons the one further down counts, but a divergence does not hide damage (R11)', () => {
-    const stopped = stoppedLogs();
-    stopped.halt(damaged(500));
-    stopped.differ([differs(256)]);
-    expect([stopped.of('x'), stopped.list(), stopped.length]).toEqual([differs(256), [differs(256)], 1]);
-    expect(() => {
-      stopped.require('x', 256);
-    }).not.toThrow();
-    expect(() => {
-      stopped.require('x', 257);
-    }).toThrow('digests differ');
-    expect([stopped.halt(damaged(700)), stopped.halt(damaged(100))]).toEqual([false, true]);
-    expect(stopped.of('x')).toEqual(damaged(100));
-    stopped.halt({ ...damaged(50), isDamaged: true });
-    stopped.differ([differs(7)]);
-    expect(stopped.of('x')).toEqual({ ...damaged(7), isDamaged: true });
-  });
-
-  test('a log whose digests no longer differ goes on, and one that holds what cannot be applied does not', () => {
-    const stopped = stoppedLogs();
-    stopped.differ([differs(0), { ...differs(0), log: 'y' }]);
-    stopped.halt(damaged(3));
-    stopped.differ([]);
-    expect(stopped.list()).toEqual([damaged(3)]);
-  });
+test.each([
+  ['is not confirmed by its source alone, which may be the only learner that DNS lists', 2, [2], [], false],
+  ['is confirmed by all others, even if they are copies', 3, [2, 3], [3], true],
+  ['is confirmed by a majority', 5, [2, 3, 4], [], true],
+  ['is not confirmed by a majority that has copies in it', 5, [2, 3, 4], [4], false],
+])('a copy %s', (_, learners, equal, copies, isConfirmed) => {
+  const agreement = new Agreement(learners, 256, 1);
+  for (const learner of [1, ...copies]) agreement.copied(learner, 'x', 2, 300);
+  for (const learner of equal) agreement.compare(learner, 'x', 256, A, A);
+  expect(agreement.isConfirmed('x')).toBe(false);
+  for (const learner of equal) agreement.compare(learner, 'x', 300, B, B);
+  expect(agreement.isConfirmed('x')).toBe(isConfirmed);
 });
+
+/** A comparison for a learner that has only the parts which a test needs. */
+function comparisonOf({ send, replica, ...parts }: Record<string, unknown>): Comparison {
+  const defaults = { progress: () => undefined, lastCheckpoint: () => 0, needsLoadForDigest: () => false };
+  const node = { followed: { find: () => undefined }, replica: { ...defaults, ...(replica as object) }, ...parts };
+  return new Comparison(node as unknown as Compared, send as (learner: number, told: Comparisons) => void);
+}
 
 /** A learner that has one digest for everything, and whether a log was diverged after each message. */
 function comparing(): { readonly comparison: Comparison; readonly divergences: boolean[] } {
   const agreement = new Agreement(2);
   const divergences: boolean[] = [];
-  const comparison = new Comparison({
-    store: {
+  const comparison = comparisonOf({
+    replica: {
       digestAt: () => Buffer.alloc(32, 1),
       hasMachine: () => false,
       missingMachine: () => undefined,
       progress: () => undefined,
     },
     agreement,
-    stopped: { isHalted: () => false },
     onKnown: () => undefined,
     onDivergence: () => divergences.push(agreement.hasDiverged()),
-  } as unknown as ComparisonPorts);
+  });
   return { comparison, divergences };
 }
 
@@ -349,7 +317,7 @@ test('digests count in answers to this learner, and not in questions, which anyb
 
 test('a learner that says it has nothing of a log ends the divergence about it', () => {
   const { comparison, divergences } = comparing();
-  const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0 }];
+  const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0, source: 0 }];
   comparison.hear(2, { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(0) });
@@ -358,7 +326,7 @@ test('a learner that says it has nothing of a log ends the divergence about it',
 
 test('a learner that is back below the slot at which it differed ends the divergence, until it differs again', () => {
   const { comparison, divergences } = comparing();
-  const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0 }];
+  const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0, source: 0 }];
   const digests = [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }];
   comparison.hear(2, { digests, learned: learned(3) });
   // Control: it is still at that slot.
@@ -379,13 +347,12 @@ test('a learner that agreed still counts for the majority when it is back below 
 test('what a learner says of a log that is not here is no answer to any question, and is not believed', () => {
   const agreement = new Agreement(3);
   const known: string[] = [];
-  const comparison = new Comparison({
-    store: { hasMachine: () => true, progress: (log: string) => (log === 'here' ? { next: 1 } : undefined) },
+  const comparison = comparisonOf({
+    replica: { hasMachine: () => true, progress: (log: string) => (log === 'here' ? { next: 1 } : undefined) },
     agreement,
-    stopped: { isHalted: () => false },
     onKnown: (log: string) => known.push(log),
-  } as unknown as ComparisonPorts);
-  const learned = ['here', 'nowhere'].map((log) => ({ log, watermark: 9, held: 9, first: 0 }));
+  });
+  const learned = ['here', 'nowhere'].map((log) => ({ log, watermark: 9, held: 9, first: 0, source: 0 }));
   comparison.hear(2, { digests: [], learned });
   expect([known, agreement.heldBy(2, 'here'), agreement.heldBy(2, 'nowhere')]).toEqual([['here'], 9, undefined]);
 });
@@ -396,20 +363,17 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   const mine = Buffer.alloc(32, 1);
   for (const { log } of logs.slice(0, -1)) agreement.compare(2, log, 5, mine, mine);
   const told: string[] = [];
-  const comparison = new Comparison({
-    store: {
-      checkpointSlots: 256,
+  const comparison = comparisonOf({
+    replica: {
       logs: () => logs,
       names: () => logs.map(({ log }) => log),
       progress: (log: string) => logs.find((each) => each.log === log),
       digestAt: () => mine,
-      load: () => [].values(),
     },
     scheduler: { hasTime: () => true },
-    stopped: { of: () => undefined },
     agreement,
     send: (_learner: number, { digests }: Comparisons) => told.push(...digests.map(({ log }) => log)),
-  } as unknown as ComparisonPorts);
+  });
   comparison.up(2);
   // The first three ticks tell of all logs that changed, as all have for a new stream.
   for (let tick = 0; tick < 4; tick++) {
@@ -424,11 +388,11 @@ test('of very many divergences, each is asked about in its turn', () => {
   const agreement = new Agreement(3);
   for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${i}`, 5, A, B);
   const told = new Set<string>();
-  const comparison = new Comparison({
-    store: { logs: () => [], names: () => [] },
+  const comparison = comparisonOf({
+    replica: { logs: () => [], names: () => [] },
     agreement,
     send: (_learner: number, { digests }: Comparisons) => digests.map(({ log }) => told.add(log)),
-  } as unknown as ComparisonPorts);
+  });
   comparison.up(2);
   for (let tick = 0; tick < 3; tick++) comparison.tick();
   expect(told.size).toBe(2_100);
@@ -438,20 +402,17 @@ test('a large idle log does not wait behind many small ones, since it keeps more
   const logs = Array.from({ length: 3_000 }, (_, i) => ({ log: `log-${i}`, next: 5, held: 5, bytes: 10 }));
   logs.push({ log: 'large', next: 5, held: 5, bytes: 500_000 });
   const told: string[] = [];
-  const comparison = new Comparison({
-    store: {
-      checkpointSlots: 256,
+  const comparison = comparisonOf({
+    replica: {
       logs: () => logs,
       names: () => [],
       progress: () => logs[0],
       digestAt: () => Buffer.alloc(32, 1),
-      load: () => [].values(),
     },
     scheduler: { hasTime: () => true },
-    stopped: { of: () => undefined },
     agreement: new Agreement(2),
     send: (_learner: number, { digests }: Comparisons) => told.push(...digests.map(({ log }) => log)),
-  } as unknown as ComparisonPorts);
+  });
   comparison.up(2);
   comparison.tick();
   expect(told).toContain('large');
@@ -466,10 +427,9 @@ describe('a log that has come to rest', () => {
     const agreement = new Agreement(2);
     const asked: string[] = [];
     let now = 0;
-    const comparison = new Comparison({
+    const comparison = comparisonOf({
       scheduler: { hasTime: () => now < 50 },
-      store: {
-        checkpointSlots: 256,
+      replica: {
         logs: () => [],
         names: () => [],
         progress: () => ({ next: 5, held: 5 }),
@@ -477,12 +437,10 @@ describe('a log that has come to rest', () => {
           now += digestMs;
           return digest;
         },
-        load: () => [].values(),
       },
-      stopped: { of: () => undefined },
       agreement,
       send: (_learner: number, { digests }: Comparisons) => asked.push(...digests.map(({ log }) => log)),
-    } as unknown as ComparisonPorts);
+    });
     comparison.up(2);
     const tick = (): string[] => {
       now = 0;
@@ -524,15 +482,14 @@ describe('a log that has come to rest', () => {
 test('idle logs on which learners agree are all told of again, in turn', () => {
   const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${i}`, next: 5, held: 5, first: 0 }));
   const told = new Set<string>();
-  const comparison = new Comparison({
-    store: { checkpointSlots: 256, logs: () => logs, names: () => logs.map(({ log }) => log), progress: () => logs[0] },
-    stopped: { of: () => undefined },
+  const comparison = comparisonOf({
+    replica: { logs: () => logs, names: () => logs.map(({ log }) => log), progress: () => logs[0] },
     scheduler: { hasTime: () => true },
     agreement: { agreed: () => 5, divergences: () => [] },
     send: (_learner: number, { learned }: Comparisons) => {
       for (const { log } of learned) told.add(log);
     },
-  } as unknown as ComparisonPorts);
+  });
   comparison.up(2);
   comparison.tick();
   told.clear();
@@ -542,17 +499,22 @@ test('idle logs on which learners agree are all told of again, in turn', () => {
 
 test('the digest at the end of a log is told once its session table is loaded, in the background', async () => {
   const turns: (() => void)[] = [];
-  const comparison = new Comparison({
-    store: {
-      checkpointSlots: 256,
+  let isLoaded = false;
+  const comparison = comparisonOf({
+    replica: {
+      lastCheckpoint: () => 256,
+      needsLoadForDigest: (_log: string, slot: number) => slot === 300 && !isLoaded,
       progress: () => ({ next: 300 }),
       digestAt: () => Buffer.alloc(32, 1),
-      // It never stays in memory.
-      load: () => [1, 2].values(),
+      *load() {
+        yield;
+        yield;
+        isLoaded = true;
+      },
     },
     agreement: new Agreement(2),
     scheduler: schedulerOn((callback) => turns.push(callback)),
-  } as unknown as ComparisonPorts);
+  });
   const toldFor = (slot: number): number | undefined =>
     comparison.answer({ digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
   // The control: that of a checkpoint needs no table.

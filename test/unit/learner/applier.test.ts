@@ -1,18 +1,18 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
 import { describe, expect, test } from '@jest/globals';
+import type { ApplierOwner } from '../../../services/learner/apply/applier.ts';
+import { FollowedLogs } from '../../../services/learner/followed-logs.ts';
 import { Machines, RESULT_BYTES_MAX } from '../../../services/learner/serve/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { machineLog, MACHINES, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { machineLog, MACHINES, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../services/learner/apply/applier.ts';
 import { Backlog } from '../../../services/learner/apply/backlog.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import { StoppedLogs } from '../../../services/learner/stopped.ts';
-import { Waiting } from '../../../services/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
@@ -31,7 +31,8 @@ const logs = logsThat(() => Promise.reject(new Error('it is proposed')));
 interface Rig {
   readonly applier: Applier;
   readonly backlog: Backlog;
-  readonly store: Replica;
+  readonly followed: FollowedLogs;
+  readonly replica: Replica;
   /** Runs what was put off until nothing is left, or so many steps of it. */
   readonly run: (steps?: number) => void;
   /** The logs whose slots were requested from acceptors. */
@@ -40,27 +41,30 @@ interface Rig {
 }
 
 async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(1)): Promise<Rig> {
-  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
   const later: (() => void)[] = [];
   const fetched = new Set<string>();
   let now = 0;
   const clock = { now: () => (now += msPerLook), after: () => () => undefined };
-  const backlog = new Backlog(store, queueBytesMax, silentLog, clock);
+  const learner = new Learner(majority(3), 0);
+  const followed = new FollowedLogs(replica, learner, silentLog, () => undefined);
+  const backlog = new Backlog(replica, followed, queueBytesMax, silentLog, clock);
   // Where the clock hardly moves, a slice still ends after a step.
   const scheduler = schedulerOn((callback) => later.push(callback), msPerLook < 1 ? 9 : msPerLook);
-  const applier = new Applier(new Learner(majority(3), 0), store, {
+  const owner: ApplierOwner = {
+    machine: learner,
+    replica,
+    followed,
+    backlog,
+    perform: (effect) => void (effect.kind === 'fetch' && fetched.add(effect.message.log)),
+    onApplied: () => undefined,
+    onNeedsTick: () => undefined,
+  };
+  const applier = new Applier(owner, {
     clock,
     scheduler,
     random: { next: () => 0.5 },
     soon: (callback) => later.push(callback),
-    backlog,
-    fetch: (_, { log }) => fetched.add(log),
-    catchUp: () => undefined,
-    fillGap: () => undefined,
-    onBroken: () => undefined,
-    note: () => undefined,
-    onApplied: () => undefined,
-    onReplaced: () => undefined,
     onFatal: (error) => {
       throw error;
     },
@@ -68,7 +72,7 @@ async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(
   const run = (steps = Infinity): void => {
     for (let step = 0; step < steps && later.length > 0; step++) later.shift()?.();
   };
-  return { applier, backlog, store, run, fetched, pass: (ms) => (now += ms) };
+  return { applier, backlog, followed, replica, run, fetched, pass: (ms) => (now += ms) };
 }
 
 function chosen(log: string, commands: readonly object[]) {
@@ -87,161 +91,24 @@ function chosen(log: string, commands: readonly object[]) {
 test.each([1, 2, 3, 4, 5, 6, 7, 11])(
   'a long command is applied to its end although the time of its turn was over before it, at %d ms a look',
   async (ms) => {
-    const { applier, backlog, store, run } = await rigOf(ms);
+    const { applier, backlog, replica, run } = await rigOf(ms);
     const names = ['x1', 'x2', 'x3', 'x4', 'x5'];
     for (const log of ['a', 'b', 'c', 'd'])
       applier.post(chosen(log, [...names.map((add) => ({ add })), { clear: 'x' }]));
     run();
     for (const log of ['a', 'b', 'c', 'd']) {
-      expect([log, store.progress(log)?.next]).toEqual([log, 7]);
-      expect(Buffer.from(store.ask(log, Buffer.from('{"list":""}'))).toString()).toBe('{"counters":[],"more":false}');
+      expect([log, replica.progress(log)?.next]).toEqual([log, 7]);
+      expect(Buffer.from(replica.ask(log, Buffer.from('{"list":""}'))).toString()).toBe('{"counters":[],"more":false}');
     }
-    expect(backlog.bytes).toBe(store.unsavedBytes);
+    expect(backlog.bytes).toBe(replica.unsavedBytes);
   },
 );
 
-test('commands do not pause for what readers have read', async () => {
-  const { applier, store, run } = await rigOf(0.001);
-  applier.post(chosen('read', [{ add: 'x' }]));
-  run();
-  applier.post(chosen('other', [{ add: 'x' }, { add: 'y' }]));
-  store.view('read', (rows) => {
-    for (let read = 0; read < 10_000;) read += [...rows.range(new Uint8Array(0))].length;
-  });
-  run(1);
-  expect(store.progress('other')?.next).toBe(3);
-});
 
-test('what is chosen while a log is copied is learned again, whether there was a copy or not, and takes no memory (R14)', async () => {
-  const { applier, backlog, store, run } = await rigOf(0.001);
-  const batch = chosen('a', [{ add: 'x' }]);
-  const failing = applier.exclusively('a', () => {
-    applier.post(batch);
-    run();
-    expect([backlog.bytes, store.progress('a')?.next]).toEqual([0, undefined]);
-    return Promise.reject(new Error('the copy broke off'));
-  });
-  await expect(failing).rejects.toThrow('broke off');
-  applier.post(batch);
-  run();
-  expect(store.progress('a')?.next).toBe(2);
-});
 
-test('a log that waits for space takes no place for a copy, which would wait as long', async () => {
-  const { applier, store, run } = await rigOf(0.001);
-  store.shortageOf = (log) => (log === 'a' ? 'space' : undefined);
-  applier.post(chosen('a', [{ add: 'x' }]));
-  run();
-  const copy = (log: string): Promise<void> => applier.exclusively(log, () => Promise.resolve());
-  await expect(Promise.race([copy('a'), copy('b')])).rejects.toThrow('too little space');
-  await expect(copy('b')).resolves.toBeUndefined();
-});
 
-test.each([
-  ['a copy that gave up its place leaves no slot to be applied twice, and none out', true],
-  ['control: nor does a wait for space without a copy', false],
-])('%s', async (_, isCopied) => {
-  const { applier, store, run } = await rigOf(0.001);
-  const first = chosen('a', [{ add: 'x' }]);
-  const second = { ...first, first: 2 };
-  store.shortageOf = () => 'space';
-  applier.post(first);
-  run();
-  const copy = isCopied ? applier.exclusively('a', () => Promise.resolve()).catch(String) : undefined;
-  applier.post(second);
-  await copy;
-  applier.post(first);
-  applier.post(second);
-  store.shortageOf = () => undefined;
-  applier.tick();
-  run();
-  applier.post(second);
-  run();
-  expect(store.progress('a')?.next).toBe(4);
-});
 
-test.each([
-  ['a copy of rows gives up its place if its log begins to wait for space', 'rows', 'space'],
-  ['so does a copy of batches', 'batches', 'space'],
-  ['control: a copy of rows keeps its place while its log waits for a save', 'rows', 'save'],
-  ['control: so does a copy of batches', 'batches', 'save'],
-] as const)('%s', async (_, kind, shortage) => {
-  const { applier, store, run } = await rigOf(0.001, 1);
-  store.shortageOf = () => 'save';
-  applier.post(chosen('a', [{ add: 'x' }]));
-  run();
-  const copy = kind === 'rows' ? applier.exclusively('a', () => Promise.resolve()) : applier.hasRoom('a');
-  store.shortageOf = () => shortage;
-  applier.tick();
-  run();
-  const outcome = await Promise.race([copy.catch(String), new Promise(setImmediate).then(() => 'waits')]);
-  expect(outcome).toContain(shortage === 'space' ? 'too little space' : 'waits');
-});
 
-test('a copy does not begin under a waiting command because space has just come', async () => {
-  const { applier, store, run } = await rigOf(0.001);
-  store.shortageOf = () => 'save';
-  applier.post(chosen('a', [{ add: 'x' }]));
-  run();
-  const seen: unknown[] = [];
-  const copy = applier.exclusively('a', () => Promise.resolve(void seen.push(store.progress('a')?.next)));
-  store.shortageOf = () => 'space';
-  applier.tick();
-  run();
-  store.shortageOf = () => undefined;
-  await new Promise(setImmediate);
-  applier.tick();
-  run();
-  await copy;
-  expect(seen).toEqual([2]);
-});
-
-/** Each command writes 10,000 bytes for each of its own, and then pauses. */
-const PAUSING: StateMachine = {
-  ...counters(1),
-  *apply(command, rows) {
-    rows.set(command, new Uint8Array(10_000 * command.length));
-    yield;
-    return command;
-  },
-};
-
-test.each([
-  ['space', 2],
-  ['save', 1],
-] as const)('the memory of a command that waits for %s lets another log come to slot %i', async (shortage, next) => {
-  const { applier, store, run } = await rigOf(1, 10_000, PAUSING);
-  store.shortageOf = (log) => (log === 'a' && store.commandBytes(log) > 0 ? shortage : undefined);
-  applier.post(chosen('a', [['larger']]));
-  run();
-  expect(applier.needsSave).toBe(shortage === 'save');
-  await store.save();
-  applier.post(chosen('b', [[1]]));
-  for (let ticks = 0; ticks < 3; ticks++) {
-    run();
-    applier.tick();
-  }
-  expect([store.progress('a')?.next, store.progress('b')?.next]).toEqual([1, next]);
-});
-
-test.each([
-  ['a command that was put back for lack of space takes no place for a copy either', true],
-  ['control: one that was put back for the heap keeps its place', false],
-])('%s', async (_, isForSpace) => {
-  const { applier, store, run } = await rigOf(1, 10_000, PAUSING);
-  store.shortageOf = (log) => (log === 'a' && store.commandBytes(log) > 0 ? 'space' : undefined);
-  applier.post(chosen('a', [['larger']]));
-  run();
-  await store.save();
-  applier.post(chosen('b', [[1]]));
-  run();
-  if (isForSpace) applier.tick();
-  else applier.putBack('the heap is full');
-  expect(applier.waitsFor('a')).toContain('was put back');
-  const copy = applier.exclusively('a', () => Promise.resolve()).catch(String);
-  const outcome = await Promise.race([copy, new Promise(setImmediate).then(() => 'waits')]);
-  expect(outcome).toContain(isForSpace ? 'too little space' : 'waits');
-});
 
 test('long commands wait while earlier changes fill the memory, until these are saved, and hold up no stop (R14)', async () => {
   const machine: StateMachine = {
@@ -252,18 +119,18 @@ test('long commands wait while earlier changes fill the memory, until these are 
       return command;
     },
   };
-  const { applier, store, run } = await rigOf(1, 10_000, machine);
+  const { applier, replica, run } = await rigOf(1, 10_000, machine);
   applier.post(chosen('a', [[1], [2], [3], [4]]));
   run();
-  expect(store.progress('a')?.next).toBe(2);
-  await store.save();
+  expect(replica.progress('a')?.next).toBe(2);
+  await replica.save();
   applier.tick();
   run();
-  expect(store.progress('a')?.next).toBe(3);
+  expect(replica.progress('a')?.next).toBe(3);
   const stopped = applier.stop();
   run();
   await stopped;
-  expect([store.progress('a')?.next, applier.waitsFor('a')]).toEqual([3, expect.stringContaining('on disk')]);
+  expect([replica.progress('a')?.next, applier.waitsFor('a')]).toEqual([3, expect.stringContaining('on disk')]);
 });
 
 test.each([
@@ -284,13 +151,13 @@ test.each([
       return command;
     },
   };
-  const { applier, store, run } = await rigOf(0.001, limit, machine);
+  const { applier, replica, run } = await rigOf(0.001, limit, machine);
   const logs = ['a', 'b', 'c', 'd', 'e'];
   for (const log of logs) applier.post(chosen(log, [[300]]));
   run(100);
   applier.post(chosen('short', [[1]]));
   run(10);
-  expect([...logs, 'short'].filter((log) => store.progress(log)?.next === 2)).toEqual(['short']);
+  expect([...logs, 'short'].filter((log) => replica.progress(log)?.next === 2)).toEqual(['short']);
   for (const _ of logs) {
     run();
     applier.tick();
@@ -307,14 +174,14 @@ test('short commands that change much wait for a save, within a batch and in oth
       return command;
     },
   };
-  const { applier, store, run } = await rigOf(0, 1_000_000, machine);
-  const applied = (): unknown[] => ['a', 'b'].map((log) => store.progress(log)?.next);
+  const { applier, replica, run } = await rigOf(0, 1_000_000, machine);
+  const applied = (): unknown[] => ['a', 'b'].map((log) => replica.progress(log)?.next);
   applier.post(chosen('a', [[1], [2], [3], [4]]));
   applier.post(chosen('b', [[1]]));
   run();
   expect(applied()).toEqual([3, undefined]);
   for (let saves = 0; saves < 2; saves++) {
-    await store.save();
+    await replica.save();
     applier.tick();
     run();
   }
@@ -344,10 +211,10 @@ describe('long commands of several logs (R14)', () => {
     const applyAll = async (logs: readonly string[]): Promise<unknown[]> => {
       for (let saves = 0; saves <= logs.length; saves++) {
         rig.run(10_000);
-        await rig.store.save();
+        await rig.replica.save();
         rig.applier.tick();
       }
-      return logs.map((log) => rig.store.progress(log)?.next);
+      return logs.map((log) => rig.replica.progress(log)?.next);
     };
     return { ...rig, rowsHeld, applyAll };
   }
@@ -363,92 +230,19 @@ describe('long commands of several logs (R14)', () => {
     expect(rowsHeld.most < 1_300).toBe(isBounded);
   });
 
-  test('leave a log that waits behind them without fetches, which is named only while one of them is long', async () => {
+  test('leave a log that waits behind them without fetches, which is named only once it has waited for long', async () => {
     const { applier, run, pass } = await start(200_000);
     for (const log of ['x', 'y', 'z']) applier.post(chosen(log, [[2_000, true]]));
-    run(1_500);
-    // Small ones still begin, until they have used up their room as well.
-    for (let log = 0; log < 60; log++) applier.post(chosen(String(log), [[2_000, true]]));
     run(1_500);
     applier.post(chosen('a', [[2_000, true]]));
     run(100);
     expect(applier.withoutFetches()).toEqual([]);
     pass(2_000);
-    expect([applier.heldUp().includes('a'), applier.withoutFetches().includes('a')]).toEqual([false, true]);
+    expect(applier.withoutFetches()).toContain('a');
+    expect(applier.waitsFor('a')).toContain('a long command of another log');
   });
 });
 
-describe('commands that are put back to free the heap (R14)', () => {
-  /** A command adds one to a row, and then pauses until its name is in `done`. */
-  async function start(...logs: string[]) {
-    const [begun, done] = [[] as string[], new Set<string>()];
-    const machine: StateMachine = {
-      ...counters(1),
-      *apply(command, rows) {
-        const [name] = JSON.parse(Buffer.from(command).toString()) as [string];
-        begun.push(name);
-        rows.set(command, Uint8Array.of((rows.get(command)?.[0] ?? 0) + 1));
-        while (!done.has(name)) yield;
-        return command;
-      },
-    };
-    const rig = await rigOf(0, 1e9, machine);
-    /** The commands that have begun since the last call. */
-    const after = (ms: number): string[] => {
-      rig.pass(ms);
-      for (let ticks = 0; ticks < 3; ticks++) {
-        rig.applier.tick();
-        rig.run(10);
-      }
-      return begun.splice(0);
-    };
-    for (const log of logs) rig.applier.post(chosen(log, [[log]]));
-    expect(after(0)).toEqual(logs);
-    return { ...rig, done, after };
-  }
-
-  test('begin again one at a time, hold up no other log, and end in the same state as without that (R11)', async () => {
-    const [{ applier, store, done, after }, control] = [await start('a', 'b'), await start('b')];
-    applier.putBack('the heap is full');
-    expect([store.commandBytes('a'), applier.heldUp(), after(0)]).toEqual([0, ['a', 'b'], ['a']]);
-    expect(applier.waitsFor('b')).toMatch(/slot 1 was put back.*the heap is full/);
-    applier.post(chosen('other', [['other']]));
-    expect(after(0)).toEqual(['other']);
-    for (const log of ['a', 'b']) done.add(log);
-    expect([after(0), applier.heldUp()]).toEqual([['b'], []]);
-    control.done.add('b');
-    expect([control.after(0), store.progress('b')?.next]).toEqual([[], 2]);
-    expect(store.digestAt('b', 2)).toEqual(control.store.digestAt('b', 2));
-  });
-
-  test('do not wait for ever behind one that never ends', async () => {
-    const { applier, after } = await start('endless', 'b');
-    applier.putBack('');
-    expect([after(0), after(9_999), after(1)]).toEqual([['endless'], [], ['b']]);
-  });
-
-  test('wait twice as long each time, and the next command of the log does not inherit that', async () => {
-    const { applier, done, after } = await start();
-    applier.post(chosen('a', [['first'], ['second']]));
-    after(0);
-    expect([applier.putBack(''), after(0)]).toEqual([[{ log: 'a', slot: 1 }], ['first']]);
-    for (const ms of [10_000, 20_000]) {
-      expect([applier.putBack(''), applier.putBack('')]).toEqual([[{ log: 'a', slot: 1 }], []]);
-      expect([after(ms - 1), after(1)]).toEqual([[], ['first']]);
-    }
-    done.add('first');
-    expect([after(0), applier.putBack('')]).toEqual([['second'], [{ log: 'a', slot: 2 }]]);
-    expect(after(0)).toEqual(['second']);
-  });
-
-  test('are dropped with their log, and are never those that end logs or delete stores', async () => {
-    const { applier, store, after } = await start(RETENTION_LOG, STORES_LOG, 'a', 'ended');
-    expect(applier.putBack('').map(({ log }) => log)).toEqual(['a', 'ended']);
-    store.isEnded = (log) => log === 'ended';
-    store.end('ended');
-    expect([after(0), applier.heldUp()]).toEqual([['a'], ['a']]);
-  });
-});
 
 test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
   let isLong = true;
@@ -459,7 +253,7 @@ test('a log whose values wait behind a long command leaves room for other logs, 
       return new Uint8Array(0);
     },
   };
-  const { applier, store, run, fetched } = await rigOf(100, 10_000, machine);
+  const { applier, replica, run, fetched } = await rigOf(100, 10_000, machine);
   const vote = (log: string, first: number, bytes: number): void => {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
     for (const acceptor of [0, 1])
@@ -469,21 +263,21 @@ test('a log whose values wait behind a long command leaves room for other logs, 
   applier.post(chosen('slow', [{}]));
   for (let slot = 2; slot < 20; slot++) vote('slow', slot, 1_000);
   vote('other', 0, 10);
-  expect(store.progress('other')?.next).toBe(1);
+  expect(replica.progress('other')?.next).toBe(1);
   vote('other', 5, 10);
   applier.tick();
   run(10);
   expect([...fetched]).toEqual(['other']);
   isLong = false;
   run();
-  await store.save();
+  await replica.save();
   applier.tick();
   run();
   expect(fetched).toContain('slow');
 });
 
 test('on a disk that is nearly full, a large plain log waits for space, and all others go on', async () => {
-  const { applier, backlog, store, run, fetched } = await rigOf(100);
+  const { applier, backlog, replica, run, fetched } = await rigOf(100);
   const vote = (log: string, first: number, bytes: number): number | undefined => {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
     backlog.look();
@@ -491,19 +285,19 @@ test('on a disk that is nearly full, a large plain log waits for space, and all 
     for (const acceptor of [0, 1])
       applier.heard(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
     run();
-    return store.progress(log)?.next;
+    return replica.progress(log)?.next;
   };
   const logs = { large: 1_100_000, small: 10, 'synod.machine.large': 1_100_000 };
   for (const [log, bytes] of Object.entries(logs)) vote(log, 0, bytes);
-  Object.defineProperty(store, 'isNearlyFull', { value: true, configurable: true });
+  Object.defineProperty(replica, 'isNearlyFull', { value: true, configurable: true });
   expect(Object.keys(logs).map((log) => vote(log, 1, 10))).toEqual([1, 2, 2]);
   expect([[...fetched], applier.heldUp()]).toEqual([[], ['large']]);
-  Object.defineProperty(store, 'isNearlyFull', { value: false });
+  Object.defineProperty(replica, 'isNearlyFull', { value: false });
   expect([vote('large', 1, 10), applier.heldUp()]).toEqual([2, []]);
 });
 
 test('whoever waits for room goes on after a save', async () => {
-  const { applier, store, run } = await rigOf(0.001, 10);
+  const { applier, replica, run } = await rigOf(0.001, 10);
   applier.post(chosen('a', [{ add: 'x' }]));
   run();
   let hasRoom = false;
@@ -512,30 +306,11 @@ test('whoever waits for room goes on after a save', async () => {
   run();
   await Promise.resolve();
   expect(hasRoom).toBe(false);
-  await store.save();
+  await replica.save();
   applier.tick();
   run();
   await waiting;
   expect(hasRoom).toBe(true);
-});
-
-test('a copy makes a damaged log go on, and not one with two values in a slot (R9)', () => {
-  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }));
-  stopped.halt({ log: 'a', slot: 3, reason: 'a damaged row', isDamaged: true });
-  stopped.breaks('b', 3, 'R9');
-  stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row', isDamaged: true });
-  expect(['a', 'b', 'c'].map((log) => stopped.mayResume(log))).toEqual([true, false, true]);
-  stopped.halt({ log: 'b', slot: 1, reason: 'a damaged row', isDamaged: true });
-  expect([stopped.mayResume('b'), stopped.of('b')?.slot]).toEqual([false, 1]);
-  expect(stopped.of('b')?.reason).toMatch(/^R9.*a damaged row$/);
-});
-
-test('the reasons of a thousand stopped logs fit into one status, and a short one stays whole', () => {
-  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }));
-  stopped.halt({ log: 'a', slot: 3, reason: '\ufffd'.repeat(1_500_000) });
-  stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row' });
-  expect(Buffer.byteLength(stopped.of('a')?.reason ?? '')).toBeLessThan(3_100);
-  expect(stopped.of('b')?.reason).toBe('a damaged row');
 });
 
 /** A machine whose commands go on while `isLong` says so. */
@@ -554,18 +329,18 @@ test.each([
   'no command is proposed while %s of its log waits behind a long one, except those of retention',
   async (_, max, bytes) => {
     let isLong = true;
-    const { applier, backlog, store, run } = await rigOf(
+    const { applier, backlog, replica, run } = await rigOf(
       100,
       max,
       longWhile(() => isLong),
     );
     const node = {
       applier,
-      store,
+      replica,
       logs,
       backlog,
       retention: { size: 0 },
-      stopped: { of: () => undefined },
+      followed: { stopOf: () => undefined },
     } as unknown as LearnerNode;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const machines = new Machines(MACHINES, node, others, resourcesOn());
@@ -595,14 +370,14 @@ test.each([
 );
 
 test('on a disk that is nearly full, only commands that make room are proposed', async () => {
-  const { applier, backlog, store } = await rigOf(100);
+  const { applier, backlog, replica } = await rigOf(100);
   const node = {
     applier,
-    store,
+    replica,
     logs,
     backlog,
     retention: { size: 0 },
-    stopped: { of: () => undefined },
+    followed: { stopOf: () => undefined },
   } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(new Map(MACHINES).set('own', counters()), node, others, resourcesOn());
@@ -610,7 +385,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
   const execute = (machine: string, command: object): Promise<unknown> =>
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
   await expect(execute('own', { add: 'x' })).rejects.toThrow('it is proposed');
-  Object.defineProperty(store, 'isNearlyFull', { value: true });
+  Object.defineProperty(replica, 'isNearlyFull', { value: true });
   backlog.look();
   const refusal = { code: 'RESOURCE_EXHAUSTED', outcome: 'none' };
   await expect(execute('own', { clear: 'x' })).rejects.toMatchObject(refusal);
@@ -629,8 +404,8 @@ test.each([
   async (command, outcome) => {
     const node = {
       barrier: { end: () => Promise.reject(new Error('no quorum answers')) },
-      store: { ask: () => Buffer.from('{"ended":0}') },
-      stopped: { of: () => undefined },
+      replica: { ask: () => Buffer.from('{"ended":0}') },
+      followed: { stopOf: () => undefined },
       ended: new Set(),
       logs,
     } as unknown as LearnerNode;
@@ -645,9 +420,9 @@ test('a store whose log does not go on can be deleted, and its revisions are not
   const late = new SynodError('DEADLINE_EXCEEDED', 'it is not applied');
   const node = {
     barrier: { linearizable: (log: string) => (log.endsWith('.2') ? Promise.reject(late) : Promise.resolve()) },
-    store: { ask: () => Buffer.from('{"stores":[{"name":"a","number":2,"from":0}]}') },
+    replica: { ask: () => Buffer.from('{"stores":[{"name":"a","number":2,"from":0}]}') },
     logs: logsThat((command) => Promise.reject(new Error(Buffer.from(command).toString()))),
-    stopped: { of: () => undefined },
+    followed: { stopOf: () => undefined },
   } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node, others, resourcesOn());
@@ -664,8 +439,8 @@ test('a result or an answer that fits into no message is an error that names its
     applier: { isFarBehind: () => false },
     backlog: { isDiskNearlyFull: false },
     barrier: { applied: () => Promise.resolve(), linearizable: () => Promise.resolve() },
-    store: { ask: () => bytes, progress: () => ({ next: slot }) },
-    stopped: { of: () => undefined, require: () => undefined },
+    replica: { ask: () => bytes, progress: () => ({ next: slot }) },
+    followed: { stopOf: () => undefined, requireUnstopped: () => undefined },
   } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node, others, resourcesOn());
@@ -700,20 +475,20 @@ test('a log is far behind with 20,000 commands behind a long one, however small 
 test('a command counts as long by its own time, not by that of the commands before it', async () => {
   let pauses = 0;
   const machine = longWhile(() => ++pauses % 10 !== 0);
-  const { applier, run } = await rigOf(100, 1e9, machine);
+  const { applier, followed, run } = await rigOf(100, 1e9, machine);
   applier.post(chosen('a', [{}, {}]));
   while (pauses < 9) run(1);
-  const first = applier.running('a');
+  const first = followed.of('a').work?.paused;
   while (pauses < 11) run(1);
-  const second = applier.running('a');
+  const second = followed.of('a').work?.paused;
   expect([first?.slot, second?.slot]).toEqual([1, 2]);
-  expect(second?.ms).toBeLessThan(first?.ms ?? 0);
+  expect(second?.since).toBeGreaterThan(first?.since ?? Infinity);
   run();
-  expect(applier.running('a')).toBeUndefined();
+  expect(followed.of('a').work?.paused).toBeUndefined();
 });
 
 test('the running command of a log that was ended is dropped, and that of another log goes on', async () => {
-  const { applier, backlog, store, run } = await rigOf(
+  const { applier, backlog, replica, run } = await rigOf(
     100,
     1e9,
     longWhile(() => true),
@@ -721,11 +496,11 @@ test('the running command of a log that was ended is dropped, and that of anothe
   const batches = ['ended', 'other'].map((log) => chosen(log, [{}]));
   for (const batch of batches) applier.post(batch);
   run(10);
-  store.isEnded = (log) => log === 'ended';
-  store.end('ended');
+  replica.isEnded = (log) => log === 'ended';
+  replica.end('ended');
   run(10);
-  expect(backlog.bytes - store.unsavedBytes).toBe(batches[1]?.batch.bytes.length);
-  expect(store.progress('ended')).toBeUndefined();
+  expect(backlog.bytes - replica.unsavedBytes).toBe(batches[1]?.batch.bytes.length);
+  expect(replica.progress('ended')).toBeUndefined();
 });
 
 test('the commands that end logs are still learned when values that cannot be saved fill the queue', async () => {
@@ -753,14 +528,14 @@ test('a stop gives up a command that does not end, and what was applied before i
       return new Uint8Array(0);
     },
   };
-  const { applier, store, run } = await rigOf(100, 1e9, machine);
+  const { applier, replica, run } = await rigOf(100, 1e9, machine);
   applier.post(chosen('slow', [{}, { never: 'ends' }]));
   run(10);
   const stopped = applier.stop(1_000).then(() => 'stopped');
   run(100);
   expect(await Promise.race([stopped, new Promise(setImmediate)])).toBe('stopped');
-  await store.close();
-  expect([store.progress('slow')?.next, store.unsavedBytes]).toEqual([2, 0]);
+  await replica.close();
+  expect([replica.progress('slow')?.next, replica.unsavedBytes]).toEqual([2, 0]);
 });
 
 describe('votes that wait for a quorum', () => {
@@ -770,10 +545,10 @@ describe('votes that wait for a quorum', () => {
   const vote = (log: string, batch?: Batch, first = 0): Votes => ({ ...votes(BALLOT, first, 'x'), log, batch });
 
   /** Whether a second vote is enough for the first slot: only then is the first vote still there. */
-  function isHeld({ applier, run, store }: Rig, log: string): boolean {
+  function isHeld({ applier, run, replica }: Rig, log: string): boolean {
     applier.heard(1, vote(log));
     run();
-    return store.progress(log)?.next === 1;
+    return replica.progress(log)?.next === 1;
   }
 
   test.each([
@@ -795,7 +570,7 @@ describe('votes that wait for a quorum', () => {
     rig.pass(100);
     rig.applier.tick();
     rig.run();
-    expect(['log 0', 'log 9'].map((log) => rig.store.progress(log)?.next)).toEqual([2, 1]);
+    expect(['log 0', 'log 9'].map((log) => rig.replica.progress(log)?.next)).toEqual([2, 1]);
     expect(rig.fetched).toContain('log 9');
   });
 });
@@ -806,11 +581,11 @@ test('a store does not wait behind the plain logs that came before it, nor a pla
     [plain, ofStore],
     [ofStore, plain],
   ] as const) {
-    const { applier, store, run } = await rigOf(1);
+    const { applier, replica, run } = await rigOf(1);
     for (let n = 1; n <= 100; n++) applier.post(chosen(many(n), []));
     applier.post(chosen(one(1), []));
     run(2);
     // The control: the last of the many still waits.
-    expect([store.progress(one(1))?.next, store.progress(many(100))?.next]).toEqual([1, undefined]);
+    expect([replica.progress(one(1))?.next, replica.progress(many(100))?.next]).toEqual([1, undefined]);
   }
 });

@@ -4,18 +4,20 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
+import { counters } from '../../../shared/machine/counters.ts';
+import type { Stopped } from '../../../shared/replica/types.ts';
 import { SessionTables } from '../../../services/learner/serve/session-tables.ts';
 import { Scheduler } from '../../../shared/base/scheduler.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { machineLog } from '../../../shared/machine/machines.ts';
+import { machineLog, sessionOpening } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
-import { KINDS } from '../../../shared/replica/rows.ts';
+import { KINDS } from '../../../shared/replica/keys.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { resourcesOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -24,6 +26,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, EVERYTHING, IDENTITY, clientOf, command, digests, open } from '../replica/support.ts';
 
 const LOG = machineLog('rows');
+const MIB = 1024 * 1024;
 
 /** Every command adds a row, except that the one in slot `bad` throws. */
 function rowsMachine(bad: number): StateMachine {
@@ -47,6 +50,9 @@ class Learners {
   readonly warnings: unknown[] = [];
   /** Whether the last report to acceptors called the log stopped. */
   isToldStopped = false;
+  /** The slot below which that report let them drop votes. */
+  toldAgreed = 0;
+  keptBytesMax = 1e9;
   /** The slots that proposers were asked to complete. */
   readonly finishes: string[] = [];
   soon: (callback: () => void) => void = queueMicrotask;
@@ -64,9 +70,10 @@ class Learners {
         id,
         quorum: majority(3),
         acceptors: [1, 2, 3],
-        store: await openMemoryReplica(disk, { identity: IDENTITY, machineOf, checkpointSlots: 16 }),
+        replica: await openMemoryReplica(disk, { identity: IDENTITY, machineOf, checkpoints: { slots: 16 } }),
         newHash: () => createHash('sha256'),
         ...{ saveMs: 100, checkMs: 1e9, queueBytesMax: 1e9, compareMs: 1e9 },
+        keptBytesMax: this.keptBytesMax,
         copies: { nearSlots: 20, partBytes: 100 },
       },
       {
@@ -77,7 +84,7 @@ class Learners {
         soon: this.soon,
         scheduler: new Scheduler({ now: () => this.#clock.now(), nextTick: this.soon }),
         toAcceptor: (_, message) => {
-          if (message.kind === 'held') this.isToldStopped = message.isStopped === true;
+          if (message.kind === 'held') [this.isToldStopped, this.toldAgreed] = [message.isStopped === true, message.agreed];
           return true;
         },
         toLearner: (other, told) => {
@@ -126,7 +133,7 @@ class Learners {
   /** These learners learn the slots below `to`, and have the time to drop old entries. */
   async choose(nodes: readonly LearnerNode[], to: number, log = LOG): Promise<void> {
     for (const node of nodes)
-      for (let first = node.store.progress(log)?.next ?? 0; first < to; first++) {
+      for (let first = node.replica.progress(log)?.next ?? 0; first < to; first++) {
         const batch = Batch.of([encodeEntry(first === 0 ? open(1) : command(1, 0, first, first - 1))]);
         node.applier.post({ kind: 'chosen', log, first, batch, ballot: BALLOT });
       }
@@ -146,13 +153,23 @@ function dropped(node: LearnerNode, floor: number, log = LOG): void {
   node.applier.heard(0, { kind: 'head', log, highest: floor - 1, watermark: floor, floor });
 }
 
+function halt({ followed }: LearnerNode, stopped: Stopped): void {
+  followed.transition(stopped.log, { kind: 'fault', stopped });
+}
+
+/** The digests of the log differ from this slot on; with undefined, they no longer do. */
+function differs({ followed }: LearnerNode, slot: number | undefined): void {
+  const stopped = slot === undefined ? undefined : { log: LOG, slot, reason: 'digests differ' };
+  followed.transition(LOG, { kind: 'compared', stopped });
+}
+
 function damageSlot(disk: MemoryDisk, slot: number): void {
   disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === slot ? new Uint8Array(0) : value));
 }
 
-const nextOf = ({ store }: LearnerNode, log = LOG): number | undefined => store.progress(log)?.next;
-const firstOf = ({ store }: LearnerNode): number | undefined => store.progress(LOG)?.first;
-const rowsOf = ({ store }: LearnerNode): number => store.view(LOG, (rows) => [...rows.range(Uint8Array.of())].length);
+const nextOf = ({ replica }: LearnerNode, log = LOG): number | undefined => replica.progress(log)?.next;
+const firstOf = ({ replica }: LearnerNode): number | undefined => replica.progress(LOG)?.first;
+const rowsOf = ({ replica }: LearnerNode): number => replica.view(LOG, (rows) => [...rows.range(Uint8Array.of())].length);
 
 /** Learner 1 has 100 slots of the log, and has dropped the oldest. */
 async function withOne(bad?: number, disk?: MemoryDisk) {
@@ -169,7 +186,7 @@ describe('a replaced learner', () => {
     await learners.start(1);
     const second = await learners.start(2);
     for (let copies = 0; copies < 6; copies++) await learners.copy(second, 100);
-    const isEnded = jest.spyOn(second.store, 'isEnded');
+    const isEnded = jest.spyOn(second.replica, 'isEnded');
     expect([second.missing.all(), second.missing.lost([1]), second.missing.toCopy([1])]).toEqual([[LOG], [LOG], []]);
     expect([second.missing.isLost(LOG, [1]), second.missing.isLost('another', [1])]).toEqual([true, false]);
     expect(isEnded).not.toHaveBeenCalled();
@@ -205,15 +222,15 @@ describe('a replaced learner', () => {
       [],
     ]);
     await learners.choose([second], 101);
-    expect(second.stopped.list()).toEqual(first.stopped.list());
+    expect(second.followed.stopped()).toEqual(first.followed.stopped());
     // The command that failed has left no trace in the sessions.
-    expect(digests(second.store, LOG)).toEqual(digests(first.store, LOG));
-    expect(digests(first.store, LOG)).not.toContain('none');
+    expect(digests(second.replica, LOG)).toEqual(digests(first.replica, LOG));
+    expect(digests(first.replica, LOG)).not.toContain('none');
   });
 
   test('takes the rows of a log that stopped at a slot with two values (R9)', async () => {
     const { learners, first } = await withOne();
-    first.stopped.breaks(LOG, 100, 'R9');
+    first.perform({ kind: 'stopped', log: LOG, slot: 100, why: 'R9' });
     const second = await learners.start(2);
     await learners.copy(second, 100);
     expect(rowsOf(second)).toBe(99);
@@ -265,7 +282,7 @@ describe('a replaced learner', () => {
     const { learners, first } = await withOne(100, disk);
     disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 85 ? new Uint8Array(0) : value));
     await learners.choose([first], 101);
-    expect([firstOf(first), first.stopped.of(LOG)]).toMatchObject([86, { slot: 100, isDamaged: false }]);
+    expect([firstOf(first), first.followed.stopOf(LOG)]).toMatchObject([86, { slot: 100, isDamaged: false }]);
     const second = await learners.start(2);
     await learners.copy(second, 100);
     expect([rowsOf(second), second.missing.lost([1])]).toEqual([99, []]);
@@ -275,11 +292,11 @@ describe('a replaced learner', () => {
     'takes no state that has diverged from slot %d on, and is not ready without it (R11)',
     async (slot) => {
       const { learners, first } = await withOne();
-      first.stopped.differ([{ log: LOG, slot, reason: 'digests differ' }]);
+      differs(first, slot);
       const second = await learners.start(2);
       await learners.copy(second, 100);
       expect([nextOf(second), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([undefined, 1, []]);
-      first.stopped.differ([]);
+      differs(first, undefined);
       await learners.copy(second, 100);
       expect([rowsOf(second), second.missing.toCopy([1]).length]).toEqual([99, 0]);
     },
@@ -293,13 +310,12 @@ test('acceptors hear that a log is stopped, and that it goes on, unless a copy w
     await learners.pass(500);
     return learners.isToldStopped;
   };
-  const { stopped, acceptors } = first;
-  acceptors.all[0]!.state = 'heard';
-  expect(await toldAfter(() => stopped.differ([{ log: LOG, slot: 96, reason: 'digests differ' }]))).toBe(true);
-  expect(await toldAfter(() => stopped.differ([]))).toBe(false);
-  expect(await toldAfter(() => stopped.halt({ log: LOG, slot: 100, reason: 'a row', isDamaged: true }))).toBe(false);
-  stopped.resume(LOG);
-  expect(await toldAfter(stopped.breaks.bind(stopped, LOG, 100, 'R9'))).toBe(true);
+  first.acceptors.all[0]!.state = 'heard';
+  expect(await toldAfter(() => differs(first, 96))).toBe(true);
+  expect(await toldAfter(() => differs(first, undefined))).toBe(false);
+  expect(await toldAfter(() => halt(first, { log: LOG, slot: 100, reason: 'a row', isDamaged: true }))).toBe(false);
+  first.followed.transition(LOG, { kind: 'copied' });
+  expect(await toldAfter(() => first.perform({ kind: 'stopped', log: LOG, slot: 100, why: 'R9' }))).toBe(true);
 });
 
 test('the slots of a log that no learner has can be left out of the lag', async () => {
@@ -469,10 +485,10 @@ test('a plain log that waits for space counts as missing once another learner ho
   const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(1_100_000) })]);
   node.applier.post({ kind: 'chosen', log: 'plain', first: 0, batch, ballot: BALLOT });
   await learners.pass(200);
-  Object.defineProperty(node.store, 'isNearlyFull', { value: true });
+  Object.defineProperty(node.replica, 'isNearlyFull', { value: true });
   await learners.pass(2_000);
   const excusedAt = (held: number): string[] => {
-    node.comparison.hear(2, { digests: [], learned: [{ log: 'plain', watermark: held, held, first: 0 }] });
+    node.comparison.hear(2, { digests: [], learned: [{ log: 'plain', watermark: held, held, first: 0, source: 0 }] });
     return node.heldUpEverywhere([2]);
   };
   expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
@@ -493,51 +509,22 @@ test('a plain log that waits for space counts as missing once another learner ho
   expect(node.missing.all()).toEqual(['plain']);
 });
 
-test('rows are given between two long commands, and refused after a while in one that does not end', async () => {
-  let pausesMax = 5;
-  const learners: Learners = new Learners(-1, {
-    ...rowsMachine(-1),
-    *apply(payload, rows) {
-      rows.set(payload, payload);
-      for (let pauses = 0; pauses < pausesMax; pauses++) {
-        learners.work(100);
-        yield;
-      }
-      return payload;
-    },
-  });
-  const run = turnByTurn(learners);
-  const node = await learners.start(1);
-  node.silence();
-  for (let first = 0; first < 100; first++) {
-    const batch = Batch.of([encodeEntry(first === 0 ? open(1) : command(1, 0, first, first - 1))]);
-    node.applier.post({ kind: 'chosen', log: LOG, first, batch, ballot: BALLOT });
-  }
-  run(3);
-  const request = { log: LOG, from: 0, layout: COPY_LAYOUT, whole: false };
-  expect(() => node.copies.parts(request).next()).toThrow('in the middle of a long command');
-  const parts = node.copies.partsBetweenCommands(request, node.applier);
-  const header = parts.next();
-  run(30);
-  expect((await header).value).toMatchObject({ $case: 'header', value: { to: 2 } });
-  await parts.return();
-  pausesMax = Infinity;
-  run(3);
-  const refused = node.copies.partsBetweenCommands(request, node.applier).next();
-  learners.work(30_000);
-  await expect(refused).rejects.toMatchObject({ code: 'ABORTED' });
+test('rows are given during a long command, as they were before it', async () => {
+  const { node, run } = await inEndlessCommand();
+  run(100);
+  expect(node.replica.isInCommand(LOG)).toBe(true);
+  const [header] = node.copies.parts({ log: LOG, from: 0, layout: COPY_LAYOUT, whole: false });
+  expect(header).toMatchObject({ $case: 'header', value: { to: 1, digest: node.replica.digestAt(LOG, 1) } });
 });
 
-test('a log whose copy has a damaged row is not lost while the other learner serves it', async () => {
+test('a learner that meets a damaged row while it gives rows stops that log, which is then lost', async () => {
   const disk = new MemoryDisk();
   const { learners, first } = await withOne(undefined, disk);
   disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
   const second = await learners.start(2);
   await learners.copy(second, 100);
-  expect([first.stopped.length, second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([0, 1, []]);
-  await learners.start(1, disk);
-  await learners.pass(1_000);
-  await learners.copy(second, 100);
+  expect(first.followed.stopOf(LOG)?.isDamaged).toBe(true);
+  await learners.pass(10_000);
   expect([second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([0, [LOG]]);
 });
 
@@ -549,7 +536,7 @@ test('a learner that once had no more of a log does not count as lacking it once
   expect(second.missing.lost([1])).toEqual(['plain']);
   // It is away, and may have the only sound copy.
   learners.beforePart = () => new Promise(() => undefined);
-  second.halt({ log: 'plain', slot: 3, reason: 'a wrong checksum', isDamaged: true });
+  halt(second, { log: 'plain', slot: 3, reason: 'a wrong checksum', isDamaged: true });
   await learners.pass(1_200);
   expect([second.missing.lost([1]), second.missing.toCopy([1]).length]).toEqual([[], 1]);
 });
@@ -565,9 +552,9 @@ test.each([
   for (let slot = 0; slot < 8; slot++)
     first.applier.post({ kind: 'chosen', log: 'plain', first: slot, batch, ballot: BALLOT });
   await learners.pass(200);
-  Object.defineProperties(second.store, {
+  Object.defineProperties(second.replica, {
     isNearlyFull: { value: true },
-    space: { value: { left, forDeletion: 0, margin: 2e7 } },
+    space: { value: { left, reserve: 1e7 } },
   });
   learners.beforePart = () => learners.pass(200);
   await learners.copy(second, floor, 'plain');
@@ -583,7 +570,7 @@ test('a learner that meets a damaged row while it gives a plain log stops that l
   const second = await learners.start(2);
   dropped(second, 100, 'plain');
   await learners.pass(10_000);
-  expect(first.stopped.of('plain')?.isDamaged).toBe(true);
+  expect(first.followed.stopOf('plain')?.isDamaged).toBe(true);
   expect([nextOf(second, 'plain'), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([
     50,
     0,
@@ -619,6 +606,7 @@ test('a log with a gap at both learners counts as lost, so that they serve the o
 
 test.each([
   ['is behind', 40, []],
+  ['is behind, and beyond the damage', 70, []],
   ['control: has nothing of it', 0, ['plain']],
 ])('a damaged log is not lost while a learner with a sound copy %s', async (_, reached, lost) => {
   const learners = new Learners();
@@ -640,12 +628,12 @@ test('a learner holds nothing of a damaged log, and keeps its old rows, until th
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
   await learners.choose([first, await learners.start(2)], 100, 'plain');
-  const state = () => [first.store.progress('plain')?.held, first.store.read('plain', 0, EVERYTHING).length];
+  const state = () => [first.replica.progress('plain')?.held, first.replica.read('plain', 0, EVERYTHING).length];
   expect(state()).toEqual([100, 100]);
   let goOn = (): void => undefined;
   learners.beforePart = (part) => (part === 3 ? new Promise((resolve) => (goOn = resolve)) : undefined);
   damageSlot(disk, 50);
-  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  expect(() => first.replica.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
   await learners.pass(3_000);
   expect(state()).toEqual([0, 50]);
   goOn();
@@ -662,11 +650,11 @@ test.each([
   const first = await learners.start(1, disk);
   await learners.choose([first, await learners.start(2)], 100, 'plain');
   damageSlot(disk, 50);
-  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  expect(() => first.replica.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
   for (const acceptor of [0, 1])
     first.applier.heard(acceptor, { kind: 'head', log: 'plain', highest: 104, watermark: 105, floor });
   await learners.pass(3_000);
-  expect([first.stopped.length, first.lag(), first.missing.all()]).toEqual([0, 5, lacking]);
+  expect([first.followed.stoppedCount, first.lag(), first.missing.all()]).toEqual([0, 5, lacking]);
 });
 
 test('a log with a damaged entry and a missing row of its state machine is copied once', async () => {
@@ -677,7 +665,7 @@ test('a log with a damaged entry and a missing row of its state machine is copie
   disk.damage((key, value) => (key[0] === KINDS.machine && key.at(-1) === 7 ? undefined : value));
   const damaged = await learners.start(1, disk);
   await learners.pass(3_000);
-  expect([learners.copies, damaged.stopped.length, rowsOf(damaged)]).toEqual([['snapshot'], 0, 99]);
+  expect([learners.copies, damaged.followed.stoppedCount, rowsOf(damaged)]).toEqual([['snapshot'], 0, 99]);
 });
 
 test.each([50, 20])('a log that is damaged at slot %d is not replaced by one with another history', async (slot) => {
@@ -692,10 +680,10 @@ test.each([50, 20])('a log that is damaged at slot %d is not replaced by one wit
   await learners.choose([other], 100, 'plain');
   damageSlot(disk, slot);
   const damaged = await learners.start(1, disk);
-  expect(() => damaged.store.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
+  expect(() => damaged.replica.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
   await learners.pass(3_000);
   expect([new Set(learners.copies), damaged.missing.lost([2])]).toEqual([new Set(['failed']), ['plain']]);
-  expect(digests(damaged.store, 'plain')).not.toEqual(digests(other.store, 'plain'));
+  expect(digests(damaged.replica, 'plain')).not.toEqual(digests(other.replica, 'plain'));
 });
 
 describe.each(['plain', LOG])('a learner whose log %s differs (R11)', (log) => {
@@ -725,26 +713,26 @@ describe.each(['plain', LOG])('a learner whose log %s differs (R11)', (log) => {
   }
 
   const digestsOf = (nodes: readonly LearnerNode[], slot: number): number =>
-    new Set(nodes.map(({ store }) => Buffer.from(store.digestAt(log, slot)!).toString('hex'))).size;
+    new Set(nodes.map(({ replica }) => Buffer.from(replica.digestAt(log, slot)!).toString('hex'))).size;
 
   test('from a majority copies that state and goes on, but stays stopped if it differs again', async () => {
     const { learners, wrong, others } = await started(3);
     const all = [wrong, ...others];
     await diverge(learners, wrong, others, 70);
-    expect([learners.copies, digestsOf(all, 70), all.map(({ stopped }) => stopped.length)]).toEqual([
+    expect([learners.copies, digestsOf(all, 70), all.map(({ followed }) => followed.stoppedCount)]).toEqual([
       ['snapshot'],
       1,
       [0, 0, 0],
     ]);
     await diverge(learners, wrong, others, 90);
-    expect([learners.copies, all.map(({ stopped }) => stopped.length)]).toEqual([['snapshot'], [1, 0, 0]]);
+    expect([learners.copies, all.map(({ followed }) => followed.stoppedCount)]).toEqual([['snapshot'], [1, 0, 0]]);
   });
 
   test('from the only other one copies nothing, and the log stops at both', async () => {
     const { learners, wrong, others } = await started(2);
     const all = [wrong, ...others];
     await diverge(learners, wrong, others, 70);
-    expect([learners.copies, digestsOf(all, 70), all.map(({ stopped }) => stopped.length)]).toEqual([[], 2, [1, 1]]);
+    expect([learners.copies, digestsOf(all, 70), all.map(({ followed }) => followed.stoppedCount)]).toEqual([[], 2, [1, 1]]);
   });
 
   test('from a majority asks no learner outside of it', async () => {
@@ -757,26 +745,116 @@ describe.each(['plain', LOG])('a learner whose log %s differs (R11)', (log) => {
   });
 });
 
+describe('a copy of rows (R11)', () => {
+
+  /** While this is set, commands write other rows than they should. */
+  let isWrong = false;
+  const machine: StateMachine = {
+    ...rowsMachine(-1),
+    apply: (payload, rows) => {
+      rows.set(payload, isWrong ? Uint8Array.of(0) : payload);
+      return payload;
+    },
+  };
+
+  async function chooseWrongly(learners: Learners, node: LearnerNode, to: number): Promise<void> {
+    isWrong = true;
+    await learners.choose([node], to);
+    isWrong = false;
+  }
+
+  /** Learners 1 and 2 apply 70 slots, and learner 3 copies from learner 1. That one may have diverged since its last checkpoint. */
+  async function copied(hasDiverged: boolean) {
+    const [learners, disk] = [new Learners(-1, machine), new MemoryDisk()];
+    const source = await learners.start(1);
+    await learners.choose([source], 66);
+    await (hasDiverged ? chooseWrongly(learners, source, 70) : learners.choose([source], 70));
+    const copy = await learners.start(3, disk);
+    await learners.copy(copy, 70);
+    const other = await learners.start(2);
+    await learners.choose([other], 70);
+    expect([learners.copies, copy.replica.progress(LOG)?.source]).toEqual([['snapshot'], 1]);
+    return { learners, disk, source, other, copy };
+  }
+
+  async function compare(learners: Learners, nodes: readonly LearnerNode[]): Promise<void> {
+    for (const node of nodes) {
+      node.agreement.setLearners(nodes.length, true);
+      for (const { id } of nodes) if (id !== node.id) node.onLearnerUp(id);
+    }
+    for (let round = 0; round < 6; round++) {
+      for (const node of nodes) node.comparison.tick();
+      await learners.pass(1_000);
+    }
+  }
+
+  const verdictAt = ({ agreement }: LearnerNode): string | undefined => agreement.verdicts().get(LOG)?.kind;
+
+  test.each([false, true])('counts with its source, and outvotes nobody (after a restart: %s)', async (restarts) => {
+    const { learners, disk, source, other, copy } = await copied(true);
+    const nodes = [source, other, restarts ? await learners.start(3, disk) : copy];
+    const right = digests(other.replica, LOG);
+    // All three are equal at the last checkpoint, which is compared first. That confirms nothing.
+    await compare(learners, nodes);
+    expect([verdictAt(other), learners.copies, digests(other.replica, LOG)]).toEqual(['diverged', ['snapshot'], right]);
+  });
+
+  test.each([false, true])('counts for itself once it is confirmed (after a restart: %s)', async (restarts) => {
+    const { learners, disk, source, other, copy } = await copied(false);
+    await compare(learners, [source, other, copy]);
+    expect(copy.replica.progress(LOG)?.source).toBe(0);
+    const nodes = [source, other, restarts ? await learners.start(3, disk) : copy];
+    await chooseWrongly(learners, other, 71);
+    await learners.choose(nodes, 90);
+    await compare(learners, nodes);
+    expect(learners.copies).toEqual(['snapshot', 'snapshot']);
+    expect(nodes.map(({ followed }) => followed.stoppedCount)).toEqual([0, 0, 0]);
+    expect(digests(other.replica, LOG)).toEqual(digests(source.replica, LOG));
+  });
+});
+
+test('large commands are agreed, and go, long before the first checkpoint by slots', async () => {
+  const learners = new Learners(-1, counters());
+  learners.keptBytesMax = 6 * MIB;
+  const nodes = [await learners.start(1), await learners.start(2)];
+  for (const node of nodes) {
+    node.agreement.setLearners(2, true);
+    node.onLearnerUp(3 - node.id);
+    node.acceptors.all[0]!.state = 'heard';
+  }
+  const payload = Buffer.from('{"add":"x"}'.padEnd(MIB));
+  // The log moves before every comparison, so its end is never compared.
+  for (let first = 0; first < 15; first++) {
+    const entry = first === 0 ? sessionOpening(clientOf(1)) : { ...command(1, 0, first, first - 1), payload };
+    const batch = Batch.of([encodeEntry(entry)]);
+    for (const node of nodes) node.applier.post({ kind: 'chosen', log: LOG, first, batch, ballot: BALLOT });
+    await learners.pass(500);
+    for (const node of nodes) node.comparison.tick();
+  }
+  expect(learners.toldAgreed).toBe(13);
+  for (const { replica } of nodes) expect(replica.progress(LOG)).toMatchObject({ first: 10, next: 15 });
+});
+
 test('damage that a reader finds in a copy while that is saved leads to another copy', async () => {
   const learners = new Learners();
   await learners.choose([await learners.start(1)], 100, 'plain');
   const disk = new MemoryDisk();
   const second = await learners.start(2, disk);
-  const { store } = second;
-  const save = store.save.bind(store);
+  const { replica } = second;
+  const save = replica.save.bind(replica);
   let isHit = false;
-  store.save = async () => {
+  replica.save = async () => {
     const isAdopted = nextOf(second, 'plain') === 100;
     const slots = await save();
     if (!isAdopted || isHit) return slots;
     isHit = true;
     damageSlot(disk, 50);
-    expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+    expect(() => replica.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
     return slots;
   };
   await learners.copy(second, 100, 'plain');
   await learners.pass(3_000);
-  expect([learners.copies, [...store.stopped()]]).toEqual([['snapshot', 'snapshot'], []]);
+  expect([learners.copies, [...replica.stopped()]]).toEqual([['snapshot', 'snapshot'], []]);
 });
 
 describe.each(['plain', LOG])('a session row of log %s that is missing', (log) => {
@@ -784,29 +862,30 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
     const disk = new MemoryDisk();
     const first = await learners.start(1, disk);
     await learners.choose([first], 100, log);
-    for (const _pause of first.store.saveSessions(log));
-    await first.store.save();
+    // Dropping entries writes the session rows.
+    first.replica.keep(log, { below: 96 });
+    await first.replica.save();
     first.silence();
     disk.damage((key, value) => (key[0] === KINDS.session ? undefined : value));
     return disk;
   }
 
   test.each([
-    ['the check of the disk', (store: Replica) => store.check()],
+    ['the check of the disk', (replica: Replica) => replica.check()],
     [
       'the next command',
-      (store: Replica) =>
-        store.apply({ log, first: 100, batch: Batch.of([encodeEntry(command(1, 0, 100, 99))]), ballot: BALLOT }),
+      (replica: Replica) =>
+        replica.apply({ log, first: 100, batch: Batch.of([encodeEntry(command(1, 0, 100, 99))]), ballot: BALLOT }),
     ],
   ])('is found by %s', async (_, find) => {
     const machineOf = (each: string) => (each === LOG ? rowsMachine(-1) : undefined);
-    const store = await openMemoryReplica(await withoutRow(new Learners()), {
+    const replica = await openMemoryReplica(await withoutRow(new Learners()), {
       identity: IDENTITY,
       machineOf,
-      checkpointSlots: 16,
+      checkpoints: { slots: 16 },
     });
-    for (const _pause of find(store));
-    expect([...store.stopped()]).toMatchObject([
+    for (const _pause of find(replica));
+    expect([...replica.stopped()]).toMatchObject([
       { slot: 100, isDamaged: true, reason: expect.stringContaining('rows of sessions') },
     ]);
   });
@@ -819,7 +898,7 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
     const first = await learners.start(1, disk);
     await learners.pass(3_000);
     await learners.choose([first, other], 103, log);
-    expect(first.store.read(log, 100, EVERYTHING).map(({ applied }) => applied.kind)).toEqual(Array(3).fill('applied'));
+    expect(first.replica.read(log, 100, EVERYTHING).map(({ applied }) => applied.kind)).toEqual(Array(3).fill('applied'));
   });
 });
 
@@ -828,10 +907,10 @@ test('a damaged plain log is lost if the learner with a sound copy can never cat
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
   await learners.choose([first], 100, 'plain');
-  first.store.keep('plain', { below: 64 });
+  first.replica.keep('plain', { below: 64 });
   await learners.pass(500);
   damageSlot(disk, 80);
-  expect(() => first.store.readBatches('plain', 64, 100, Infinity)).toThrow('stopped at slot 80');
+  expect(() => first.replica.readBatches('plain', 64, 100, Infinity)).toThrow('stopped at slot 80');
   const second = await learners.start(2);
   await learners.choose([second], 30, 'plain');
   expect(first.missing.lost([2])).toEqual([]);
@@ -847,13 +926,13 @@ async function damagedAtBoth(slot: number) {
   const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
   await learners.choose(nodes, 100, 'plain');
   for (const disk of disks) damageSlot(disk, slot);
-  for (const { store } of nodes) expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
+  for (const { replica } of nodes) expect(() => replica.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
   return { learners, nodes };
 }
 
 test('learners with the same damage find that out without a copy of the log', async () => {
   const { learners, nodes } = await damagedAtBoth(90);
-  const copyIn = jest.spyOn(nodes[0].store, 'copyIn');
+  const copyIn = jest.spyOn(nodes[0].replica, 'copyIn');
   let parts = 0;
   learners.beforePart = (part) => void (parts = Math.max(parts, part));
   await learners.pass(30_000);
@@ -869,7 +948,7 @@ test.each([
   const learners = new Learners();
   const node = await learners.start(1);
   await learners.choose([node], 100, log);
-  expect(node.store.progress(log)?.first).toBe(first);
+  expect(node.replica.progress(log)?.first).toBe(first);
 });
 
 test('a log with the same damage at both learners stays lost while they ask one another again', async () => {
@@ -897,8 +976,8 @@ test.each([
     damageSlot(disks[1], slot);
   }
   const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
-  for (const { store } of nodes)
-    Object.defineProperty(store, 'space', { value: { left: 1, forDeletion: 0, margin: 2 } });
+  for (const { replica } of nodes)
+    Object.defineProperty(replica, 'space', { value: { left: 1, reserve: 1e6 } });
   await learners.pass(10_000);
   expect([nodes[1].missing.all(), nodes[1].missing.lost([1])]).toEqual([['plain'], lost]);
 });
@@ -912,17 +991,17 @@ test('a learner has a place for every log that acceptors take, also if those of 
     const learners = new Learners();
     const node = await learners.start(1);
     for (const log of [LOG, 'a', 'b', 'one too many']) await learners.choose([node], 1, log);
-    expect(node.stopped.list().map(({ log }) => log)).toEqual(['one too many']);
+    expect(node.followed.stopped().map(({ log }) => log)).toEqual(['one too many']);
     // When it gets a place, what acceptors said of it meanwhile is not forgotten.
     node.applier.heard(0, { kind: 'head', log: 'one too many', highest: 6, watermark: 7, floor: 0 });
-    jest.spyOn(node.store, 'isEnded').mockImplementation((log) => log === 'a');
+    jest.spyOn(node.replica, 'isEnded').mockImplementation((log) => log === 'a');
     node.ended.drop('a');
     await learners.pass(200);
-    expect([node.stopped.list(), node.lag()]).toEqual([[], 7]);
+    expect([node.followed.stopped(), node.lag()]).toEqual([[], 7]);
     // A log that comes as rows stops in the same way, and is not waited for.
     await learners.choose([node], 1, 'one too many');
-    expect(() => node.store.copyIn({ log: 'copied', next: 9, digest: new Uint8Array(0) })).toThrow('has no place');
-    expect(node.stopped.of('copied')?.isFull).toBe(true);
+    expect(() => node.replica.copyIn({ log: 'copied', next: 9, digest: new Uint8Array(0) })).toThrow('has no place');
+    expect(node.followed.stopOf('copied')?.isFull).toBe(true);
   } finally {
     for (const each of replaced) each.restore();
   }
@@ -933,17 +1012,17 @@ test.each([true, false])('a learner looks for damage when a command throws (ther
   const { learners, first } = await withOne(100, disk);
   if (isDamaged) disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
   await learners.choose([first], 101);
-  expect(first.stopped.of(LOG)).toMatchObject({ slot: 100, isDamaged });
+  expect(first.followed.stopOf(LOG)).toMatchObject({ slot: 100, isDamaged });
 });
 
 test('a check of the disk ends with its keys, and one that is asked for meanwhile follows it', async () => {
   const { learners, first } = await withOne(100);
   let [checks, isAtKeys] = [0, true];
-  jest.spyOn(first.store, 'checkKeys').mockImplementation(function* () {
+  jest.spyOn(first.replica, 'checkKeys').mockImplementation(function* () {
     for (checks++; isAtKeys;) yield;
   });
   await learners.choose([first], 101);
-  first.halt({ log: LOG, slot: 99, reason: 'another cause' });
+  halt(first, { log: LOG, slot: 99, reason: 'another cause' });
   expect(checks).toBe(1);
   isAtKeys = false;
   await learners.pass(1_000);
@@ -999,7 +1078,7 @@ describe('under load', () => {
 
   test('entries are not kept for a copy on a disk that is nearly full', async () => {
     const { learners, first } = await stalled();
-    Object.defineProperty(first.store, 'isNearlyFull', { value: true });
+    Object.defineProperty(first.replica, 'isNearlyFull', { value: true });
     await learners.pass(1_000);
     expect(firstOf(first)).toBe(180);
   });
@@ -1010,7 +1089,7 @@ describe('under load', () => {
     await learners.choose([first, second], 90, 'plain');
     await learners.choose([first], 100, 'plain');
     learners.beforePart = (part) => {
-      if (part === 1) first.store.keep('plain', { below: 96 });
+      if (part === 1) first.replica.keep('plain', { below: 96 });
       return part === 0 && learners.copies.length > 0 ? new Promise(() => undefined) : undefined;
     };
     await learners.copy(second, 100, 'plain');
@@ -1022,11 +1101,11 @@ describe('a learner that is far behind', () => {
   test.each(['plain', LOG])('takes only the slots of log %s that it missed, if the other has them', async (log) => {
     const learners = new Learners();
     const [first, second] = [await learners.start(1), await learners.start(2)];
-    first.agreement.setLearners(2, true);
+    const end = log === LOG ? 120 : 200;
     await learners.choose([first, second], 100, log);
-    await learners.choose([first], 200, log);
-    await learners.copy(second, 200, log);
-    expect([nextOf(second, log), learners.copies]).toEqual([200, ['chosen']]);
+    await learners.choose([first], end, log);
+    await learners.copy(second, end, log);
+    expect([nextOf(second, log), learners.copies]).toEqual([end, ['chosen']]);
   });
 
   test('gives up a copy beside its own log before the disk is nearly full, says why, and goes on once there is space', async () => {
@@ -1034,12 +1113,12 @@ describe('a learner that is far behind', () => {
     const second = await learners.start(2);
     await learners.choose([second], 100);
     await learners.choose([first], 200);
-    const space = { left: 160, forDeletion: 50, margin: 100 };
-    Object.defineProperty(second.store, 'space', { value: space });
+    const space = { left: 1.1e6, reserve: 1e6 };
+    Object.defineProperty(second.replica, 'space', { value: space });
     await learners.copy(second, 200);
     expect([rowsOf(second), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([99, 1, []]);
     expect(learners.warnings[0]).toMatchObject({ error: expect.stringContaining('does not fit beside') as unknown });
-    space.left = 200;
+    space.left = 2e6;
     await learners.copy(second, 200);
     expect(rowsOf(second)).toBe(199);
   });
@@ -1049,19 +1128,19 @@ describe('a learner that is far behind', () => {
     async (isNearlyFull) => {
       const { learners, first } = await withOne();
       const second = await learners.start(2);
-      const abandon = async (): Promise<void> => {
-        const { header, rows } = first.store.copyOut(LOG);
-        const copy = second.store.copyIn(header);
-        await copy.add([...rows]);
-        copy.close();
+      const abandon = (): undefined => {
+        const given = first.replica.copyOut(LOG);
+        const copy = second.replica.copyIn(given.header);
+        copy.add([...given.rows()]);
+        second.replica.abandon(copy);
       };
-      Object.defineProperty(second.store, 'space', {
-        value: { left: isNearlyFull ? 1 : 9, forDeletion: 0, margin: 2 },
+      Object.defineProperty(second.replica, 'space', {
+        value: { left: isNearlyFull ? 1 : 9e6, reserve: 1e6 },
       });
       const isLeft: boolean[] = [];
       // No time passes between these parts, so the learner's regular sweep does not run.
       learners.beforePart = (part) => {
-        if (part === 2) isLeft.push(second.store.sweep(1));
+        if (part === 2) isLeft.push(second.replica.sweep(1));
         return part === 1 ? abandon() : undefined;
       };
       await learners.copy(second, 100);
@@ -1069,10 +1148,10 @@ describe('a learner that is far behind', () => {
     },
   );
 
-  test('lets a first copy use nearly all the space', async () => {
+  test('lets a first copy use half of the reserve', async () => {
     const { learners } = await withOne();
     const second = await learners.start(2);
-    Object.defineProperty(second.store, 'space', { value: { left: 110, forDeletion: 0, margin: 100 } });
+    Object.defineProperty(second.replica, 'space', { value: { left: 0.6e6, reserve: 1e6 } });
     await learners.copy(second, 100);
     expect([learners.copies, rowsOf(second)]).toEqual([['snapshot'], 99]);
   });
@@ -1081,24 +1160,19 @@ describe('a learner that is far behind', () => {
     const { learners } = await withOne();
     await learners.choose([await learners.start(3)], 100);
     const second = await learners.start(2);
-    Object.defineProperty(second.store, 'space', { value: { left: 10, forDeletion: 0, margin: 100 } });
+    Object.defineProperty(second.replica, 'space', { value: { left: 0.4e6, reserve: 1e6 } });
     await learners.copy(second, 100);
     await learners.pass(10_000);
     expect([new Set(learners.copies), learners.copies.length > 1]).toEqual([new Set(['failed']), true]);
   });
 
   test.each([
-    ['gets no copy that it reads slowly while that fills the disk of the giver', 11_000, true, 'failed'],
-    ['gets one that it reads fast (control)', 0, true, 'snapshot'],
-    ['gets one that costs the giver nothing (control)', 11_000, false, 'snapshot'],
-  ])('%s', async (_, pauseMs, isTooCostly, outcome) => {
+    ['gets no copy that fills the disk of the giver', true, 'failed'],
+    ['gets one that costs the giver nothing (control)', false, 'snapshot'],
+  ])('%s', async (_, isTooCostly, outcome) => {
     const { learners, first } = await withOne();
-    const copyOut = first.store.copyOut.bind(first.store);
-    first.store.copyOut = (log) => ({ ...copyOut(log), isTooCostly: () => isTooCostly });
-    learners.beforePart = (part) => {
-      if (part === 2) learners.work(pauseMs);
-      return undefined;
-    };
+    const copyOut = first.replica.copyOut.bind(first.replica);
+    first.replica.copyOut = (log) => Object.assign(copyOut(log), { isTooCostly: () => isTooCostly });
     await learners.copy(await learners.start(2), 100);
     expect(learners.copies[0]).toBe(outcome);
   });
@@ -1106,7 +1180,7 @@ describe('a learner that is far behind', () => {
   test('takes a log of which it has nothing although its disk gets nearly full: so are those of the others', async () => {
     const { learners } = await withOne();
     const second = await learners.start(2);
-    Object.defineProperty(second.store, 'isNearlyFull', { value: true });
+    Object.defineProperty(second.replica, 'isNearlyFull', { value: true });
     await learners.copy(second, 100);
     expect(rowsOf(second)).toBe(99);
   });
@@ -1117,13 +1191,13 @@ test('timers and readiness do not go through the plain logs that wait for an ope
   const node = await learners.start(1);
   for (const log of ['c', 'a', 'b']) {
     node.applier.heard(0, { kind: 'head', log, highest: 6, watermark: 7, floor: 0 });
-    node.halt({ log, slot: 0, reason: 'an unknown kind of entry' });
+    halt(node, { log, slot: 0, reason: 'an unknown kind of entry' });
   }
   await learners.pass(1_000);
-  expect(node.stopped.length).toBe(3);
-  expect(node.stopped.list(2).map(({ log }) => log)).toEqual(['a', 'b']);
-  const [listed, status] = [jest.spyOn(node.stopped, 'list'), jest.spyOn(node.machine, 'status')];
-  const named = jest.spyOn(node.stopped, 'names');
+  expect(node.followed.stoppedCount).toBe(3);
+  expect(node.followed.stopped(2).map(({ log }) => log)).toEqual(['a', 'b']);
+  const [listed, status] = [jest.spyOn(node.followed, 'stopped'), jest.spyOn(node.machine, 'status')];
+  const named = jest.spyOn(node.followed, 'stoppedNames');
   await learners.pass(2_000);
   expect([node.missing.all(), node.lag(), node.missing.withoutModule([2])]).toEqual([[], 0, undefined]);
   expect([listed.mock.calls, status.mock.calls.flatMap(([names = []]) => [...names])]).toEqual([[], []]);

@@ -9,7 +9,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 
 test('a learner loses the places of copies that it does not read for a minute', async () => {
   let serving = 0;
-  async function* partsBetweenCommands(): AsyncGenerator<object> {
+  function* parts(): Generator<object> {
     serving++;
     try {
       yield {};
@@ -18,7 +18,7 @@ test('a learner loses the places of copies that it does not read for a minute', 
     }
   }
   const clock = new ManualClock();
-  const node = { copies: { partsBetweenCommands, requirePace: () => undefined } } as never;
+  const node = { copies: { prepare: () => Promise.resolve(), parts, requireSpace: () => undefined } } as never;
   const ask = (reads: boolean): Promise<string> => {
     const stream = new MemoryStream({ isReading: reads });
     return serveCopy(node, {} as never, stream, clock).then(() => 'copied', messageOf);
@@ -34,28 +34,28 @@ test('a learner loses the places of copies that it does not read for a minute', 
 });
 
 test('a copy that is not read is ended as soon as it costs too much space', async () => {
-  let [isOpen, isTooSlow] = [true, false];
-  async function* partsBetweenCommands(): AsyncGenerator<object> {
+  let [isOpen, isTooCostly] = [true, false];
+  function* parts(): Generator<object> {
     try {
       yield {};
     } finally {
       isOpen = false;
     }
   }
-  const requirePace = (): void => {
-    if (isTooSlow) throw new Error('too slow');
+  const requireSpace = (): void => {
+    if (isTooCostly) throw new Error('too costly');
   };
   const clock = new ManualClock();
   const stream = new MemoryStream({ isReading: false });
-  const node = { copies: { partsBetweenCommands, requirePace } } as never;
+  const node = { copies: { prepare: () => Promise.resolve(), parts, requireSpace } } as never;
   const outcome = serveCopy(node, {} as never, stream, clock).catch(messageOf);
   await nextTurn();
   clock.advance(20_000);
   await nextTurn();
   expect(isOpen).toBe(true);
-  isTooSlow = true;
+  isTooCostly = true;
   clock.advance(1_000);
-  expect([await outcome, isOpen]).toEqual(['too slow', false]);
+  expect([await outcome, isOpen]).toEqual(['too costly', false]);
 });
 
 test.each([

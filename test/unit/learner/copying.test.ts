@@ -1,19 +1,22 @@
 /** Goal: a learner that must copy many logs copies one after the other, whatever happens to each. Method: copies that the test ends. */
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
+import { Copier } from '../../../services/learner/copy/copier.ts';
+import type { CopierPorts } from '../../../services/learner/copy/copier.ts';
+import type { Taker } from '../../../services/learner/copy/taking.ts';
+import { FollowedLog } from '../../../services/learner/followed-log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { Copying } from '../../../services/learner/copy/copying.ts';
-import type { CopyingPorts } from '../../../services/learner/copy/copying.ts';
 import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
-/** The ports of a learner that has no log yet. */
-const WITHOUT_LOGS = {
-  store: { progress: () => undefined },
-  stopped: { of: () => undefined, isDamaged: () => false },
-  newHash: () => createHash('sha256'),
-  log: silentLog,
-};
+/** The copier of a learner that has no log yet, unless `replica` says otherwise. */
+function copierOf(ports: Omit<CopierPorts, 'log'>, replica: object = { progress: () => undefined }) {
+  const logs = new Map<string, FollowedLog>();
+  const of = (name: string): FollowedLog => logs.getOrInsertComputed(name, () => new FollowedLog(name));
+  const node = { replica, followed: { find: of }, newHash: () => createHash('sha256') };
+  const copier = new Copier(node as unknown as Taker, { ...ports, log: silentLog });
+  return { of, ask: (log: string) => copier.ask(of(log)), isLost: copier.isLost.bind(copier) };
+}
 
 /** A copy that breaks off when `fail` is called. */
 function openCopy(fails: (() => void)[]): Copy {
@@ -29,15 +32,14 @@ test('logs that are asked for once are all copied, a few at a time, although som
   const opened: string[] = [];
   const fails: (() => void)[] = [];
   let failed = 0;
-  const copying = new Copying({
-    ...WITHOUT_LOGS,
+  const copying = copierOf({
     learners: () => [2],
-    open: (_learner: number, { log }: CopyQuestion) => {
+    copy: (_learner: number, { log }: CopyQuestion) => {
       opened.push(log);
       return openCopy(fails);
     },
-    onDone: () => failed++,
-  } as unknown as CopyingPorts);
+    onCopied: () => failed++,
+  });
   const logs = Array.from({ length: 10 }, (_, i) => `log-${i}`);
   for (const log of logs) copying.ask(log);
   expect(opened).toEqual(logs.slice(0, 4));
@@ -56,15 +58,14 @@ test.each([
   ['UNAVAILABLE', [2, 3, 2, 3, 2]],
 ] as const)('after a copy from learner 2 has failed with %s, further logs are asked of %j', async (code, expected) => {
   const asked: number[] = [];
-  const copying = new Copying({
-    ...WITHOUT_LOGS,
+  const copying = copierOf({
     learners: () => [2, 3],
-    open: (learner: number): Copy => {
+    copy: (learner: number): Copy => {
       asked.push(learner);
       throw new SynodError(learner === 2 ? code : 'UNAVAILABLE', 'it stood still');
     },
-    onDone: () => undefined,
-  } as unknown as CopyingPorts);
+    onCopied: () => undefined,
+  });
   for (const log of ['a', 'b', 'c', 'd', 'e']) {
     copying.ask(log);
     await new Promise((resolve) => setImmediate(resolve));
@@ -77,12 +78,10 @@ test('a log is lost once every other learner said that it has no more of it, not
     [2, 0],
     [3, 5],
   ]);
-  let asked = 0;
   let done = 0;
-  const copying = new Copying({
-    ...WITHOUT_LOGS,
-    learners: () => [2 + (asked++ % 2)],
-    open: (learner: number, { log }: CopyQuestion): Copy => ({
+  const copying = copierOf({
+    learners: () => [2 + (done % 2)],
+    copy: (learner: number, { log }: CopyQuestion): Copy => ({
       from: `learner ${learner}`,
       parts: (async function* () {
         const to = ends.get(learner) ?? 0;
@@ -91,8 +90,8 @@ test('a log is lost once every other learner said that it has no more of it, not
       })(),
       close: () => undefined,
     }),
-    onDone: () => done++,
-  } as unknown as CopyingPorts);
+    onCopied: () => done++,
+  });
   const copyFromBoth = async (): Promise<void> => {
     for (const target of [done + 1, done + 2]) {
       copying.ask('x');
@@ -108,22 +107,23 @@ test('a log is lost once every other learner said that it has no more of it, not
 
 test('a learner that sends rows up to the same slot may replace a damaged log, so the log is not lost', async () => {
   let done = 0;
-  const copying = new Copying({
-    store: { progress: () => ({ next: 5 }) },
-    stopped: { of: () => ({ isDamaged: true }), isDamaged: () => true },
-    applier: { exclusively: () => Promise.reject(new Error('the disk is slow')) },
-    newHash: () => createHash('sha256'),
-    log: silentLog,
+  const copying = copierOf({
     learners: () => [2],
-    open: (_learner: number, { log }: CopyQuestion): Copy => ({
+    copy: (_learner: number, { log }: CopyQuestion): Copy => ({
       from: 'learner 2',
       parts: (async function* () {
         yield { $case: 'header', value: { log, from: 5, to: 5, layout: 1, digest: new Uint8Array(32) } };
       })(),
       close: () => undefined,
     }),
-    onDone: () => done++,
-  } as unknown as CopyingPorts);
+    onCopied: () => done++,
+  }, {
+    progress: () => ({ next: 5 }),
+    copyIn: () => {
+      throw new Error('the disk is slow');
+    },
+  });
+  copying.of('x').fault = { log: 'x', slot: 5, reason: 'a damaged row', isDamaged: true };
   copying.ask('x');
   while (done === 0) await new Promise((resolve) => setImmediate(resolve));
   expect(copying.isLost('x', [2])).toBe(false);
@@ -133,15 +133,14 @@ test.each([1, 2, 3, 4])('each of %i logs whose copies fail in step is asked of e
   const asked = new Set<string>();
   const fails: (() => void)[] = [];
   let failed = 0;
-  const copying = new Copying({
-    ...WITHOUT_LOGS,
+  const copying = copierOf({
     learners: () => [2, 3],
-    open: (learner: number, { log }: CopyQuestion) => {
+    copy: (learner: number, { log }: CopyQuestion) => {
       asked.add(`${log} at ${learner}`);
       return openCopy(fails);
     },
-    onDone: () => failed++,
-  } as unknown as CopyingPorts);
+    onCopied: () => failed++,
+  });
   for (const round of [1, 2]) {
     for (let log = 0; log < count; log++) copying.ask(String(log));
     for (const fail of fails.splice(0)) fail();

@@ -12,12 +12,12 @@ const MIB = 1024 * 1024;
 
 test('a file shrinks once most of it, and much, has been free for a minute; on a full disk with one warning', async () => {
   const clock = new ManualClock();
-  const store = await openMemoryReplica(new MemoryDisk(), { identity: { cluster: 'c', learner: '1', disk: 'd' } });
-  const use = jest.spyOn(store, 'fileUse', 'get');
-  const shrink = jest.spyOn(store, 'shrink').mockRejectedValue(new SynodError('RESOURCE_EXHAUSTED', 'full'));
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity: { cluster: 'c', learner: '1', disk: 'd' } });
+  const use = jest.spyOn(replica, 'fileUse', 'get');
+  const shrink = jest.spyOn(replica, 'shrink').mockRejectedValue(new SynodError('RESOURCE_EXHAUSTED', 'full'));
   const warn = jest.fn();
   const ports = { clock, timing, scheduler: schedulerOn(setImmediate), log: { ...silentLog, warn } };
-  const defragmenter = new Defragmenter({ store, retention: { dropBelow: () => undefined } }, ports);
+  const defragmenter = new Defragmenter({ replica, retention: { dropAll: () => undefined } }, ports);
   const triesAfter = async (seconds: number, used: number, free: number): Promise<number> => {
     use.mockReturnValue({ used: used * MIB, free: free * MIB });
     for (let second = 0; second < seconds; second++) {

@@ -1,8 +1,9 @@
 /**
- * Goal: a learner has acceptors drop what was ended, however it heard of the log and of its end. Method: a store in memory, and
+ * Goal: a learner has acceptors drop what was ended, however it heard of the log and of its end. Method: a replica in memory, and
  * acceptors by hand.
  */
 import { expect, jest, test } from '@jest/globals';
+import type { Learner } from '../../../shared/paxos/learner.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { EndedLogs } from '../../../services/learner/trim/ended.ts';
 import type { Acceptors } from '../../../services/learner/acceptors.ts';
@@ -18,26 +19,25 @@ import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 /** A learner that has applied the end of a log, and to which acceptors spoke of these logs. */
 async function learner(heard: readonly string[]) {
   const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
-  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf });
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf });
   const end = { kind: 'command', client: clientOf(1), session: 0, sequence: 1, acknowledged: 0 } as const;
   const entries = [open(1), { ...end, payload: encodeJson({ end: 'x' }) }].map(encodeEntry);
-  await applyAll(store, [{ log: RETENTION_LOG, first: 0, ballot: BALLOT, batch: Batch.of(entries) }]);
+  await applyAll(replica, [{ log: RETENTION_LOG, first: 0, ballot: BALLOT, batch: Batch.of(entries) }]);
   const told: string[] = [];
   const forgotten: string[] = [];
   const late: (() => void)[] = [];
   const ended = new EndedLogs({
-    store,
+    replica,
     quorum: majority(3),
     acceptors: {
       all: [0, 1, 2].map((position) => ({ position })),
       connected: 0b111,
       send: (acceptor: number, { log }: { log: string }) => told.push(`${log} ${acceptor}`),
     } as unknown as Acceptors,
-    clock: { now: () => 0, after: (_ms, callback) => (late.push(callback), () => undefined) },
-    heard: () => heard,
+    machine: { names: () => heard } as unknown as Learner,
     onEnded: (log) => forgotten.push(log),
-  });
-  return { ended, told, forgotten, late, store };
+  }, { now: () => 0, after: (_ms, callback) => (late.push(callback), () => undefined) });
+  return { ended, told, forgotten, late, replica };
 }
 
 test('a log that it only heard of is forgotten and told when the commands that ended it came as a copy', async () => {

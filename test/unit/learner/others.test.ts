@@ -16,13 +16,13 @@ import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { KeptList } from '../../../shared/process/kept-list.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
-import { STORE_MACHINE } from '../../../shared/kv/machine.ts';
+import { STORE_MACHINE } from '../../../shared/kv/command.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { SECRET } from '../../support/secret.ts';
 
 const MACHINES = new Map([
   ['seats', { version: 2 } as StateMachine],
-  [STORE_MACHINE, { version: 10 } as StateMachine],
+  [STORE_MACHINE, { version: 11 } as StateMachine],
 ]);
 const NOTHING = (): undefined => undefined;
 
@@ -57,7 +57,7 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
   const node = {
     agreement: { setLearners: NOTHING },
     comparison: { down: NOTHING, forget: NOTHING },
-    store: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
+    replica: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
     missing: { withoutModule: () => withoutModule },
   } as unknown as LearnerNode;
   const kept = new KeptVersions(folder, silentLog);
@@ -91,15 +91,15 @@ test.each([
   ['that DNS may still name', [], false],
 ])('an unknown learner %s has the oldest versions that can run beside this one', (_, others, isSettled) => {
   const { peers } = learner(others, isSettled);
-  expect([STORE_MACHINE, 'seats'].map((machine) => peers.versions.versionOf(machine))).toEqual([9, 1]);
+  expect([STORE_MACHINE, 'seats'].map((machine) => peers.versions.versionOf(machine))).toEqual([10, 1]);
 });
 
 test('a version of the store that was kept before the whole cluster was upgraded does not count', () => {
   writeFileSync(join(folder, 'versions.json'), JSON.stringify([[2, STORE_MACHINE, 8]]));
   const { peers } = learner([2]);
-  expect(peers.versions.versionOf(STORE_MACHINE)).toBe(9);
-  peers.links[0]!.machines = new Map([[STORE_MACHINE, 10]]);
   expect(peers.versions.versionOf(STORE_MACHINE)).toBe(10);
+  peers.links[0]!.machines = new Map([[STORE_MACHINE, 11]]);
+  expect(peers.versions.versionOf(STORE_MACHINE)).toBe(11);
 });
 
 test('a learner that names version 0 counts as version 1, since no machine could apply a command of version 0', () => {
@@ -209,8 +209,8 @@ test('the list of logs is right when one ends while another begins', () => {
   const pages = new StatusPages({
     host: {},
     node: {
-      store: { names: () => logs, progress: NOTHING, sessionCount: NOTHING },
-      stopped: { names: () => [], of: NOTHING },
+      replica: { names: () => logs, progress: NOTHING, loadedSessions: NOTHING },
+      followed: { stoppedNames: () => [], stopOf: NOTHING },
       machine: { seen: () => 0 },
       waitsFor: () => '',
       missing: { all: () => [] },

@@ -8,7 +8,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { clientIdOf } from '../../../shared/machine/client-id.ts';
-import type { Stopped } from '../../../shared/replica/types.ts';
+import type { LogProgress, Stopped } from '../../../shared/replica/types.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const LOG = storeLog(1);
@@ -45,14 +45,13 @@ class Rig {
         return { send: (proposals) => stream.sent.push(proposals), close: () => (stream.isClosed = true) };
       },
     },
+    proposesAs: () => undefined,
     learner: {
-      next: () => this.next,
-      stopped: () => this.stopped,
-      isInLongCommand: () => this.isLong,
-      proposesAs: () => undefined,
-      want: (_log, slot) => (this.wanted = slot),
-      waitsFor: () => 'a cause'.repeat(200),
-      barrier: () => Promise.resolve(),
+      replica: { progress: () => ({ next: this.next }) as LogProgress, isInCommand: () => this.isLong },
+      followed: { stopOf: () => this.stopped },
+      applier: { post: (event) => void (event.kind === 'wanted' && (this.wanted = event.slot)) },
+      barrier: { linearizable: () => Promise.resolve(0) },
+      whyLate: () => 'a cause'.repeat(200),
     },
   });
 

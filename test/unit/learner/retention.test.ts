@@ -1,45 +1,49 @@
 /**
- * Goal: the entries that a learner keeps of a log with a state machine are bounded in bytes, and none goes before another learner has the
- * state. Method: a learner without others, on a store in memory and a clock that the test moves.
+ * Goal: the entries that a learner keeps of stores and state machines have one bound in bytes, at any rate of commands.
+ * Method: a learner without others, on a replica in memory and a clock that the test moves.
  */
 import { createHash } from 'node:crypto';
-import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { UNSAVED_BYTES } from '../../../services/learner/trim/retention.ts';
+import { Batch } from '../../../shared/base/batch.ts';
+import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { isStoreLog } from '../../../shared/machine/stores.ts';
+import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { machineLog, MACHINES, machinesByLog, RETENTION_LOG, sessionOpening } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { Session } from '../../../shared/machine/session.ts';
-import { Copying } from '../../../services/learner/copy/copying.ts';
-import type { CopyingPorts } from '../../../services/learner/copy/copying.ts';
 import type { CopyPart } from '../../../shared/replica/parts.ts';
-import { Retention } from '../../../services/learner/trim/retention.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import type { LearnerNodePorts } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
-import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { schedulerOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { batchesOf, clientOf, command, IDENTITY, open } from '../replica/support.ts';
+import { BALLOT, batchesOf, clientOf, command, IDENTITY, open } from '../replica/support.ts';
 
 const KEPT_BYTES = 400_000;
 
-function nodeOn(store: Replica, clock: ManualClock): LearnerNode {
+function nodeOn(replica: Replica, clock: ManualClock, ports: Partial<LearnerNodePorts> = {}): LearnerNode {
   const nothing = (): void => undefined;
   return new LearnerNode(
     {
       id: 1,
       quorum: majority(3),
       acceptors: [1, 2, 3],
-      store,
+      replica,
       newHash: () => createHash('sha256'),
       saveMs: 100,
       checkMs: 3_600_000,
-      queueBytesMax: 1_000_000,
+      queueBytesMax: 1e9,
       compareMs: 1_000,
       keptBytesMax: KEPT_BYTES,
     },
@@ -56,13 +60,14 @@ function nodeOn(store: Replica, clock: ManualClock): LearnerNode {
       onFatal: (error: unknown) => {
         throw error;
       },
+      ...ports,
     } as unknown as LearnerNodePorts,
   );
 }
 
 /** What is left of 1,000 commands of 1 KB after some seconds. */
-async function keptAmong(learners: number): Promise<LogProgress | undefined> {
-  const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
+async function kept(): Promise<LogProgress | undefined> {
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
   const payload = Buffer.from('{"add":"x","by":1}'.padEnd(1_000));
   const sender = { client: clientOf(1), session: 0, payload };
   const commands = Array.from({ length: 1_000 }, (_, i): Entry => ({
@@ -72,30 +77,79 @@ async function keptAmong(learners: number): Promise<LogProgress | undefined> {
     acknowledged: i,
   }));
   await applyAll(
-    store,
+    replica,
     batchesOf('x', [open(1), ...commands], () => 1),
   );
   const clock = new ManualClock();
-  const node = nodeOn(store, clock);
-  node.agreement.setLearners(learners, true);
+  const node = nodeOn(replica, clock);
   node.start();
   for (let step = 0; step < 50; step++) {
     clock.advance(100);
     await new Promise(setImmediate);
   }
   await node.stop();
-  expect([...store.stopped()]).toEqual([]);
-  return store.progress('x');
+  expect([...replica.stopped()]).toEqual([]);
+  return replica.progress('x');
 }
 
 test('large commands of a state machine go long before there are 10,000 of them, and the latest stay', async () => {
-  const kept = await keptAmong(1);
-  expect(kept?.bytes).toBeLessThanOrEqual(KEPT_BYTES);
-  expect(kept?.bytes).toBeGreaterThan(KEPT_BYTES - 2_000);
+  const left = await kept();
+  expect(left?.bytes).toBeLessThanOrEqual(KEPT_BYTES);
+  expect(left?.bytes).toBeGreaterThan(KEPT_BYTES - 2_000);
 });
 
-test('they stay while no other learner has the state', async () => {
-  expect(await keptAmong(2)).toMatchObject({ first: 0 });
+test.each([1, 50, 1_000])('stores and state machines share that bound, at %d commands between two saves', async (rate) => {
+  const machineOf = (log: string) => (isStoreLog(log) ? undefined : counters());
+  const checkpoints = { bytes: 10_000 };
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf, checkpoints });
+  const clock = new ManualClock();
+  const node = nodeOn(replica, clock, { soon: queueMicrotask, scheduler: schedulerOn(queueMicrotask) });
+  // No other learner has confirmed anything.
+  node.agreement.setLearners(3, true);
+  node.start();
+  const [quiet, busy] = [machineLog('quiet'), [storeLog(1), storeLog(2), machineLog('a'), machineLog('b')]];
+  const refused = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.alloc(1_000), lease: 7n });
+  const ofStore = encodeCommand({}, [encodeRequest({ request: { $case: 'put', value: refused } })]);
+  const choose = (log: string, from: number, count: number): void => {
+    const payload = isStoreLog(log) ? ofStore : Buffer.from('{"add":"x"}'.padEnd(1_000));
+    for (let first = from; first < from + count; first++) {
+      const entry = first === 0 ? sessionOpening(clientOf(1)) : { ...command(1, 0, first, first - 1), payload };
+      node.applier.post({ kind: 'chosen', log, first, batch: Batch.of([encodeEntry(entry)]), ballot: BALLOT });
+    }
+  };
+  choose(quiet, 0, 20);
+  const end = Math.max(300, 3 * rate);
+  let [bytes, most] = [0, 0];
+  for (let first = 0; first < end; first += rate) {
+    for (const log of busy) choose(log, first, rate);
+    await new Promise(setImmediate);
+    clock.advance(100);
+    await new Promise(setImmediate);
+    bytes = replica.logsWithRows().reduce((sum, log) => sum + log.bytes, 0);
+    most = Math.max(most, bytes);
+  }
+  await node.stop();
+  expect(busy.map((log) => replica.progress(log)?.held)).toEqual(busy.map(() => end));
+  expect(most).toBeLessThanOrEqual(KEPT_BYTES);
+  // The busy logs use what the quiet one leaves, and do not displace it.
+  expect(bytes).toBeGreaterThan(KEPT_BYTES - 5_000);
+  expect(replica.progress(quiet)?.first).toBe(0);
+});
+
+test('a learner comes to rest although a batch that it must keep is above the bound', async () => {
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
+  const payload = Buffer.from('{"add":"x"}'.padEnd(2_000));
+  const commands = Array.from({ length: 300 }, (_, i) => ({ ...command(1, 0, i + 1, i), payload }));
+  await applyAll(replica, batchesOf('x', [open(1), ...commands], () => 301));
+  const [clock, onTransaction] = [new ManualClock(), jest.fn()];
+  const node = nodeOn(replica, clock, { onTransaction });
+  node.start();
+  for (let step = 0; step < 50; step++) {
+    clock.advance(100);
+    await new Promise(setImmediate);
+  }
+  await node.stop();
+  expect(onTransaction.mock.calls.length).toBeLessThan(3);
 });
 
 test('a limit that a copy lifts drops nothing while the copy is being saved', async () => {
@@ -110,61 +164,60 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
       payload: Buffer.from(text),
     })),
   ];
-  const storeAfter = async (...commands: string[]): Promise<Replica> => {
+  const replicaAfter = async (...commands: string[]): Promise<Replica> => {
     const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
-    const store = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf });
+    const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf });
     await applyAll(
-      store,
+      replica,
       batchesOf(RETENTION_LOG, entriesOf(commands), () => 1),
     );
-    return store;
+    return replica;
   };
   const limit = '{"keep":"x","slots":10}';
-  const [store, other] = [await storeAfter(limit), await storeAfter(limit, '{"keep":"x"}')];
+  const [replica, other] = [await replicaAfter(limit), await replicaAfter(limit, '{"keep":"x"}')];
   await applyAll(
-    store,
+    replica,
     batchesOf('x', entriesOf(Array.from({ length: 1_000 }, () => 'value')), () => 1),
   );
   const clock = new ManualClock();
-  const node = nodeOn(store, clock);
+  const node = nodeOn(replica, clock);
   let answer = (_end: number): void => undefined;
   const asked = jest.spyOn(node.barrier, 'linearizable').mockReturnValue(new Promise((resolve) => (answer = resolve)));
   node.start();
   clock.advance(1_000);
+  for (let turn = 0; turn < 5; turn++) await new Promise(setImmediate);
   expect(asked).toHaveBeenCalled();
   const given = other.copyOut(RETENTION_LOG);
-  await node.applier.exclusively(RETENTION_LOG, async () => {
-    const taken = store.copyIn(given.header);
-    await taken.add([...given.rows]);
-    // The quorum answers when the copy can be read, and is not on disk yet.
-    const save = store.save.bind(store);
-    jest.spyOn(store, 'save').mockImplementation(async () => {
-      if (store.progress(RETENTION_LOG)?.next === given.header.next) answer(given.header.next);
-      await new Promise(setImmediate);
-      return save();
-    });
-    await taken.finish();
-    taken.close();
+  const taken = replica.copyIn(given.header);
+  taken.add([...given.rows()]);
+  atOnce(replica.complete(taken));
+  // The quorum answers when the copy can be read, and is not on disk yet.
+  const save = replica.save.bind(replica);
+  jest.spyOn(replica, 'save').mockImplementation(async () => {
+    answer(given.header.next);
+    for (let turn = 0; turn < 5; turn++) await new Promise(setImmediate);
+    return save();
   });
+  await node.adopt(node.followed.of(RETENTION_LOG), taken, 2);
   given.close();
   await node.stop();
-  expect(store.progress('x')).toMatchObject({ first: 0 });
+  expect(replica.progress('x')).toMatchObject({ first: 0 });
 });
 
 describe('a session table that is not in memory', () => {
   const CLIENTS = 40;
-  const disk = new MemoryDisk();
-  const started = (on = disk): Promise<Replica> => openMemoryReplica(on, { identity: IDENTITY });
+  let disk: MemoryDisk;
+  const started = (on = disk): Promise<Replica> => openMemoryReplica(on, { identity: IDENTITY, machineOf: machinesByLog(MACHINES) });
 
-  beforeAll(async () => {
+  beforeEach(async () => {
+    disk = new MemoryDisk();
     const clients = Array.from({ length: CLIENTS }, (_, i) => i);
     const large = clients.map(open);
     for (let sequence = 1; sequence <= 1_000; sequence++) large.push(...clients.map((i) => command(i, i, sequence)));
-    const long = [open(0), ...Array.from({ length: 10_001 }, (_, i) => command(0, 0, i + 1, i))];
-    const store = await started();
-    // The last batch of each is not in its session rows.
-    await applyAll(store, [...batchesOf('large', large, () => 9_500), ...batchesOf('long', long, () => 9_000)]);
-    await store.close();
+    const replica = await started();
+    // The last batch is not in its session rows.
+    await applyAll(replica, batchesOf('large', large, () => 9_500));
+    await replica.close();
   });
   afterEach(() => {
     jest.restoreAllMocks();
@@ -185,87 +238,74 @@ describe('a session table that is not in memory', () => {
     return counts.filter((count) => count > 0);
   }
 
-  test('is known to be small by its rows, also if the log is long', async () => {
-    const store = await started();
-    expect(['long', 'large'].map((log) => store.hasSmallSessions(log))).toEqual([true, false]);
-    expect(store.sessionCount('long')).toBeUndefined();
-    await store.close();
-  });
+  /** From now on, each of these logs is to drop all that it can. */
+  async function trim(replica: Replica, logs: readonly string[]): Promise<void> {
+    const commands = logs.map((log, i) => ({
+      ...command(1, 0, i + 1, i),
+      payload: Buffer.from(JSON.stringify({ trim: log, below: replica.progress(log)?.next })),
+    }));
+    await applyAll(replica, batchesOf(RETENTION_LOG, [open(1), ...commands], () => 100));
+  }
 
   test('is loaded in several turns to drop entries, which then go', async () => {
-    const store = await started();
-    const node = nodeOn(store, new ManualClock());
-    const next = store.progress('large')?.next ?? 0;
-    const keeping = new Retention(node, {
-      nearSlots: 1,
-      scheduler: schedulerOn(setImmediate),
-      onFatal: () => undefined,
-    });
-    jest.spyOn(store, 'hasMachine').mockImplementation((log) => log === 'large');
-    jest.spyOn(node.agreement, 'secured').mockReturnValue(next);
+    const replica = await started();
+    const node = nodeOn(replica, new ManualClock());
+    const next = replica.progress('large')?.next ?? 0;
+    await trim(replica, ['large']);
     const turns = await sessionsByTurn(async () => {
-      keeping.dropEntries();
-      while (store.sessionCount('large') === undefined) await new Promise(setImmediate);
+      node.retention.tick();
+      while (replica.loadedSessions('large') === undefined) await new Promise(setImmediate);
     });
     expect(turns.length).toBeGreaterThan(1);
-    keeping.dropEntries();
-    expect(store.progress('large')?.first).toBe(next - (next % store.checkpointSlots));
-    await store.close();
+    expect(replica.progress('large')?.first).toBe(next - (next % replica.checkpointSlots));
+    await replica.close();
   });
 
   test('of many small logs is loaded one at a time to drop entries, and its rows do not pile up (R14)', async () => {
     const [small, logs] = [new MemoryDisk(), Array.from({ length: 12 }, (_, i) => `small-${i}`)];
     const opens = Array.from({ length: 3_000 }, (_, i) => open(i));
-    let store = await started(small);
+    let replica = await started(small);
     for (const log of logs)
       await applyAll(
-        store,
+        replica,
         batchesOf(log, opens, () => 3_000),
       );
-    await store.close();
-    store = await started(small);
-    const node = nodeOn(store, new ManualClock());
-    const keeping = new Retention(node, {
-      nearSlots: 1,
-      scheduler: schedulerOn(setImmediate),
-      onFatal: () => undefined,
-    });
-    jest.spyOn(store, 'hasMachine').mockReturnValue(true);
-    jest.spyOn(node.agreement, 'secured').mockReturnValue(3_000);
-    keeping.dropEntries();
-    expect(logs.slice(1).filter((log) => store.sessionCount(log) !== undefined)).toEqual([]);
+    await replica.close();
+    replica = await started(small);
+    const node = nodeOn(replica, new ManualClock());
+    await trim(replica, logs);
     let unsaved = 0;
-    while (logs.some((log) => store.sessionCount(log) === undefined)) {
-      await new Promise(setImmediate);
-      unsaved = Math.max(unsaved, store.unsavedBytes);
+    // Nothing is saved during a round.
+    for (let round = 0; round < logs.length; round++) {
+      node.retention.tick();
+      for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate);
+      unsaved = Math.max(unsaved, replica.unsavedBytes);
+      await replica.save();
     }
-    expect(unsaved).toBeLessThan(1.25 * UNSAVED_SESSIONS_BYTES);
-    await store.close();
+    expect(logs.filter((log) => replica.progress(log)?.first === 0)).toEqual([]);
+    expect(unsaved).toBeLessThan(1.25 * UNSAVED_BYTES);
+    await replica.close();
   });
 
   test('is loaded in several turns for a copy, where that is given and where it is taken', async () => {
-    const [store, other] = [await started(), await started(new MemoryDisk())];
-    const node = nodeOn(store, new ManualClock());
-    const parts = node.copies.partsBetweenCommands(
-      { log: 'large', from: 0, layout: COPY_LAYOUT, whole: true },
-      node.applier,
-    );
+    const [replica, other] = [await started(), await started(new MemoryDisk())];
+    const node = nodeOn(replica, new ManualClock());
+    const request = { log: 'large', from: 0, layout: COPY_LAYOUT, whole: true };
     const all: CopyPart[] = [];
     const given = await sessionsByTurn(async () => {
-      for await (const part of parts) all.push(part);
+      await node.copies.prepare(request);
+      all.push(...node.copies.parts(request));
     });
     const taken = await sessionsByTurn(
       () =>
         new Promise((onCopied) => {
           const next = () => Promise.resolve({ value: all.shift() });
           const copy = () => ({ from: 'learner 2', parts: { next }, close: () => undefined });
-          const { applier, stopped } = nodeOn(other, new ManualClock());
-          const ports = { store: other, applier, stopped, open: copy, onDone: onCopied, learners: () => [2] };
-          const rest = { newHash: () => createHash('sha256'), log: silentLog, scheduler: schedulerOn(setImmediate) };
-          new Copying({ ...ports, ...rest } as unknown as CopyingPorts).ask('large');
+          const { copier, followed } = nodeOn(other, new ManualClock(), { copy, onCopied, learners: () => [2] });
+          copier.ask(followed.of('large'));
         }),
     );
-    expect([given.length > 1, taken.length > 1, other.sessionCount('large')]).toEqual([true, true, CLIENTS]);
-    await store.close();
+    expect([given.length > 1, taken.length > 1, other.loadedSessions('large')?.size]).toEqual([true, true, CLIENTS]);
+    await replica.close();
   });
 });

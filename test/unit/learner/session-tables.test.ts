@@ -15,9 +15,10 @@ function learner(bytes = new Uint8Array(10), pauses = 0) {
   const node = {
     applier: { requireSpace: () => undefined },
     barrier: { applied: () => Promise.resolve() },
-    stopped: { require: () => undefined },
-    store: {
-      hasSmallSessions: (log: string) => log === 'small',
+    followed: { requireUnstopped: () => undefined },
+    replica: {
+      load: () => [].values(),
+      loadedSessions: (log: string) => ({ bytes: log === 'small' ? 10 : Infinity }),
       *sessionsAtLeast() {
         for (let pause = 0; pause < pauses; pause++) yield;
         return { next: 7, bytes };

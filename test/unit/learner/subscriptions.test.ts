@@ -23,8 +23,8 @@ function learner(gaps: Record<string, number | undefined> = {}, cluster: Cluster
   const read = (_log: string, slot: number) => [{ slot, ballot: BALLOT_ZERO, entry: { kind: 'no-op' }, applied: {} }];
   const node = {
     waiting: { listen: () => () => undefined, attend: () => () => undefined },
-    stopped: { of: () => undefined, require: () => undefined },
-    store: {
+    followed: { stopOf: () => undefined, requireUnstopped: () => undefined },
+    replica: {
       progress: (log: string) => (log === 'long' ? { first: 0, next: 3 } : undefined),
       read,
       view: () => cluster.facts,

@@ -75,13 +75,13 @@ test.each([
   before.compare(2, 'x', 256, mine, mine);
   before.compare(3, 'x', 256, mine, theirs);
   const kept = new KeptList(undefined, DISPUTED, silentLog);
-  const stopping = { agreement: before, stopped: { hasDiverged: () => true }, ended: new Set() };
+  const stopping = { agreement: before, followed: { find: () => ({ differing: {} }) }, ended: new Set() };
   keepDivergences(stopping as unknown as LearnerNode, kept);
   kept.set((JSON.parse(JSON.stringify(kept.rows)) as unknown[]).filter(DISPUTED.isRow));
   const restore = (divergences: Map<string, Divergence>): void => {
     for (const [log, divergence] of divergences) after.restore(log, divergence);
   };
-  const starting = { comparison: { restore }, store: { progress: () => ({}) } };
+  const starting = { comparison: { restore }, replica: { progress: () => ({}) } };
   restoreDivergences(starting as unknown as LearnerNode, kept, learners as MemberList);
   expect(after.verdicts().get('x')?.kind).toBe(verdict);
 });

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { KINDS, logInKey } from '../../../shared/replica/rows.ts';
+import { KINDS, logInKey } from '../../../shared/replica/keys.ts';
 import { withoutProposers } from '../../support/learner-ports.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -22,19 +22,19 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
   ['stay while acceptors have dropped values that are not here', { heard: 2, isLearned: false }, [1, 2]],
   ['stay while too few acceptors say which logs there are', { heard: 0, isLearned: false }, [1, 2]],
   ['stay while acceptors have sent only their welcomes', { heard: 2, isLearned: true, isNamed: false }, [1, 2, 3]],
-])('the rows of a log whose state row was damaged %s', async (_, { heard, isLearned, isNamed = true }, numbers) => {
+])('the rows of a log whose progress row was damaged %s', async (_, { heard, isLearned, isNamed = true }, numbers) => {
   const [disk, clock] = [new MemoryDisk(), new ManualClock()];
   const logOf = (log: string) => batchesOf(log, someLog(20), () => 10);
   await applyAll(await openMemoryReplica(disk, { identity: IDENTITY }), [...logOf('x'), ...logOf('y')]);
-  disk.damage((key, value) => (key[0] === KINDS.state && logInKey(key) === 1 ? Buffer.alloc(0) : value));
-  const store = await openMemoryReplica(disk, { identity: IDENTITY });
-  if (isLearned) await applyAll(store, logOf('x'));
+  disk.damage((key, value) => (key[0] === KINDS.progress && logInKey(key) === 1 ? Buffer.alloc(0) : value));
+  const replica = await openMemoryReplica(disk, { identity: IDENTITY });
+  if (isLearned) await applyAll(replica, logOf('x'));
   const node = new LearnerNode(
     {
       id: 1,
       quorum: quorumSystem('majority', ACCEPTORS),
       acceptors: ACCEPTORS,
-      store,
+      replica,
       newHash: () => createHash('sha256'),
       saveMs: 1_000,
       checkMs: 1e9,
@@ -78,7 +78,7 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
     clock.advance(1_000);
   }
   node.silence();
-  await store.close();
+  await replica.close();
   const found = new Set<number>();
   disk.damage((key, value) => {
     if (key[0] !== KINDS.identity && key[0] !== KINDS.acceptor) found.add(logInKey(key));

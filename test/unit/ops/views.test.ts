@@ -5,26 +5,20 @@
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { Reader } from '../../../shared/kv/reader.ts';
+import { snapshotParts } from '../../../shared/kv/snapshot-parts.ts';
 import { followLeases } from '../../../services/console/server/store/leases.ts';
 import { electionService } from '../../../services/learner/etcd/election.ts';
-import { nodeCryptography } from '../../../services/learner/etcd/grpc/cryptography.ts';
 import { lockService } from '../../../services/learner/etcd/lock.ts';
-import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../../services/learner/serve/subscriptions.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { payloadOf } from '../../../shared/trace/proposal-match.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { range } from '../../../shared/kv/range.ts';
-import { deadlines } from '../../../shared/kv/renewals.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import type { Steps } from '../../../shared/kv/steps.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
-import { PutRequest, RangeRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { PutRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { LocalStore } from '../../support/local-store.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
@@ -108,44 +102,12 @@ test('a digest that differs does not keep its message', async () => {
   expect([await stillKept(), agreement.hasDiverged()]).toEqual([0, true]);
 });
 
-test('a snapshot reads only a few thousand keys at a time, however short they are', async () => {
+test('a snapshot reads only a few thousand keys at a time, however short they are', () => {
   const store = new TestStore();
   for (let i = 0; i < 4_200; i++) store.put(String(i), '');
-  let reads = 0;
-  const served = {
-    header: () => undefined,
-    ports: { secrets: { cryptography: nodeCryptography } },
-    node: { now: 0, deadlines: (rows: ReadableRows) => deadlines(rows, {}) },
-    read: (_call: unknown, _serializable: boolean, work: (...values: unknown[]) => Steps<unknown>) => {
-      reads++;
-      return atOnce(work(store.rows, store.head, { manage: () => undefined }));
-    },
-  };
-  const stream = new MemoryStream();
-  await sendSnapshot(served as never, stream as never);
-  // The beginning, and two parts.
-  expect(reads).toBe(3);
-});
-
-test('a count at an earlier revision keeps only the keys of the later events, and these count for its answer', async () => {
-  const store = new TestStore();
-  for (let i = 0; i < 70; i++) store.put(`k${i % 60}`, 'x'.repeat(LARGE));
-  let gets = 0;
-  const rows: ReadableRows = {
-    get: (key) => {
-      gets++;
-      return store.rows.get(key);
-    },
-    *range(from, below) {
-      for (const { key, value } of store.rows.range(from, below)) yield { key, value: followed(value) };
-    },
-    pass: (from, below) => ({ count: [...store.rows.range(from, below)].length, next: undefined }),
-  };
-  let held = 0;
-  const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), revision: 1n, countOnly: true });
-  const steps = range({ ...rows, hold: () => held++ }, store.head, request);
-  while (gets === 0) expect(steps.next().done).toBe(false);
-  expect([await stillKept(), held, atOnce(steps).count]).toEqual([0, 60, 0n]);
+  const parts = [...snapshotParts(store.state, { now: 0, withHashes: false })].filter((part) => part !== undefined);
+  // The beginning, and three parts.
+  expect(parts).toHaveLength(4);
 });
 
 test('a subscriber that takes nothing does not keep the records of its entries', async () => {
@@ -155,9 +117,9 @@ test('a subscriber that takes nothing does not keep the records of its entries',
     return [{ slot: 1, ballot, bytes, entry: decodeEntry(bytes), applied: { kind: 'decree' } }];
   };
   const node = {
-    store: { read, progress: () => ({ first: 0, next: 2 }) },
+    replica: { read, progress: () => ({ first: 0, next: 2 }) },
     waiting: { listen: () => () => undefined, attend: () => () => undefined },
-    stopped: { of: () => undefined },
+    followed: { stopOf: () => undefined },
   };
   const stream = new Stream();
   const request = { log: 'a', from: 1, all: true };
@@ -169,27 +131,16 @@ test('a subscriber that takes nothing does not keep the records of its entries',
 });
 
 describe('in a store', () => {
+  const { eventOf } = Reader.prototype;
   let store: LocalStore;
   let stream: Stream;
   beforeEach(async () => {
     store = await LocalStore.start();
     stream = new Stream();
-    const { served } = store;
-    const [read, change] = [served.read.bind(served), served.change.bind(served)];
-    // Each read from a disk makes new buffers.
-    const follow = ({ kvs }: RangeResponse): void => {
-      for (const kv of kvs) kv.value = followed(new Uint8Array(kv.value));
-    };
-    served.read = async (...values) => {
-      const answer = await read(...values);
-      follow(answer as RangeResponse);
-      return answer;
-    };
-    served.change = async (...values) => {
-      const result = await change(...values);
-      const first = result.response?.$case === 'txn' ? result.response.value.responses[0]?.response : undefined;
-      if (first?.$case === 'responseRange') follow(first.value);
-      return result;
+    // Each read from a disk makes new buffers. A spy would keep them.
+    Reader.prototype.eventOf = function (state) {
+      const event = eventOf.call(this, state);
+      return { ...event, value: followed(new Uint8Array(event.value)) };
     };
     for (const ID of [1n, 2n]) {
       await store.node.submit({ request: { $case: 'leaseGrant', value: { ID, TTL: 60n } } });
@@ -201,6 +152,7 @@ describe('in a store', () => {
     stream.cancel();
     await turn();
     await store.stop();
+    Reader.prototype.eventOf = eventOf;
   });
 
   const call = ({ handlers }: ServedService, method: string, ...values: unknown[]): Promise<unknown> =>
