@@ -375,12 +375,12 @@ class LearnerProcess implements RunningLearner {
     const host = this.#host;
     // What is left of `state` is for the stores.
     const { state } = host.memory;
+    // The indexes of stores get as much again as all other state, on top of the budget, because nothing can wait for their memory.
+    this.replica.indexBytesMax = state.max;
     const quarter = state.max / 4;
     const votes = state.share('votes', quarter);
     const backlog = state.share('backlog', Math.min(quarter, BACKLOG_BYTES_MAX));
     this.replica.limitSessionTables(state.share('sessions', quarter).max);
-    // The indexes of stores come on top of the budget, because nothing can wait for their memory.
-    this.replica.indexBytesMax = host.memory.all.max / 2;
     // With a module, an error that nobody catches does not end the process. One that leaves a step of the node half done must.
     const guarded = (callback: () => void) => (): void => {
       try {
