@@ -7,16 +7,17 @@ import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import { RangeRequest_SortTarget as Target } from '../../wire/gen-store/etcd/rpc.ts';
 import type { PutRequest, RangeRequest, RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+import { boundsOf } from '../bounds.ts';
+import type { Bounds } from '../bounds.ts';
+import { Refusal } from '../errors.ts';
+import type { Steps } from '../steps.ts';
 import { deletionsOf } from './deletions.ts';
 import type { Extents } from './deletions.ts';
-import { Refusal } from '../errors.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
 import { ATOMIC_VERSION, hasManyMarks, MARK_ABOVE } from './marks.ts';
-import { boundsOf, eachKey, sizeOfKey, stateOf } from './reading.ts';
+import { eachKey, sizeOfKey, stateOf } from './reading.ts';
 import type { AnswerRows, Found } from './reading.ts';
-import type { Bounds } from './rows.ts';
-import type { Steps } from '../steps.ts';
 import type { Work } from './work.ts';
 
 /** Of one request, and of all requests of a command. */
@@ -52,7 +53,7 @@ const PAUSE_ROWS = 2_500;
 const DELETED_MAX = 20_000;
 
 /** What a request needs of what its command has. */
-export interface Size {
+interface Size {
   /** Of its answer. */
   readonly bytes: number;
   /** Keys that it deletes; long ones count as several. */

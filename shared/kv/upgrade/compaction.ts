@@ -3,12 +3,13 @@
  * commands of the log: so the rows are the same at all learners after every command, and writes never wait for long.
  */
 import type { WritableRows } from '../../machine/state-machine.ts';
-import type { Head } from './head.ts';
 import { Refusal } from '../errors.ts';
+import type { Place } from '../events.ts';
+import type { Head } from './head.ts';
 import { marksOf } from './marks.ts';
 import { eventAt, newestOf } from './reading.ts';
 import { KIND, placeIn, readEvent, rowKeys } from './rows.ts';
-import type { Event, Mark, Place } from './rows.ts';
+import type { Event, Mark } from './rows.ts';
 
 /** Values that one sweep reads, and values that it removes. Part of what the command means: never change it. */
 const BYTES_MAX = 4 * 1024 * 1024;
@@ -19,11 +20,6 @@ export function compact(head: Head, revision: bigint): void {
   // Its DELETEs were kept, also by a sweep that has not ended yet.
   if (head.sweepAt.revision === head.compacted) head.sweepAt = { revision: head.compacted, sub: 0 };
   head.compacted = Number(revision);
-}
-
-/** Whether nothing is left for a sweep to do. */
-export function isSwept({ compacted, swept, hasLeftovers, marks }: Head): boolean {
-  return swept === compacted && !hasLeftovers && marks.length === 0;
 }
 
 /**

@@ -1,19 +1,20 @@
 /** Counts what the deletions of a request would take, before anything changes. */
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import type { DeleteRangeRequest, RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
+import { boundsOf, isWithin, overlap } from '../bounds.ts';
+import type { Bounds } from '../bounds.ts';
 import { Refusal } from '../errors.ts';
+import type { Steps } from '../steps.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
 import { Extent, KEYS_MAX } from './marks.ts';
-import { boundsOf, eachKey, isWithin, overlap, sizeOfKey } from './reading.ts';
-import type { Bounds } from './rows.ts';
-import type { Steps } from '../steps.ts';
+import { eachKey, sizeOfKey } from './reading.ts';
 
 /**
  * Of the deleted keys and values that one request may ask for. It decides results, so it belongs to the version of
  * commands.
  */
-export const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
+const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
  * The keys of those deletions whose ranges no other operation of the request changes. The others are counted in their
@@ -21,7 +22,7 @@ export const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
  */
 export type Extents = ReadonlyMap<DeleteRangeRequest, Extent>;
 
-export interface Deletions {
+interface Deletions {
   /** Of all their keys (`weightOf`). */
   readonly weight: number;
   /** Of the keys and values that they answer with. */

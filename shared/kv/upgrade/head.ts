@@ -2,8 +2,9 @@
 import { copyOf } from '../../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import type { Place } from '../events.ts';
 import { readMark, rowKeys, writeMark } from './rows.ts';
-import type { Mark, Place } from './rows.ts';
+import type { Mark } from './rows.ts';
 
 /** A mark whose deletions do not all have their rows yet. */
 export interface Unsettled extends Mark {
@@ -60,14 +61,6 @@ const KNOWS_DUE = 16;
 const FIRST_HEAD = copyOf(
   [1, 0, 0, 0, 0, 0, 0, STEP_MS, 0, 0, 0].reduce((to, n) => to.varint(n), new ByteWriter()).done(),
 );
-
-/** The start of 2026, in milliseconds since 1970. */
-const REVISIONS_SINCE = 1_767_225_600_000;
-
-/** One revision for each microsecond: faster than any store is written. */
-export function revisionOfTime(unixMs: number): number {
-  return (unixMs - REVISIONS_SINCE) * 1_000;
-}
 
 export function readHead(rows: ReadableRows): Head {
   const from = new ByteReader(rows.get(rowKeys.head) ?? FIRST_HEAD, 'the head of the store');

@@ -5,13 +5,15 @@
  */
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import type { Install } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { InstallResponse } from '../../wire/gen-store/synod/store/v1/install.ts';
 import type { InstallPart, InstallPublish } from '../../wire/gen-store/synod/store/v1/install.ts';
-import type { Install } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
-import { clearIdle, idleRowsOf, liveRowsOf } from './banks.ts';
-import { compact } from './compaction.ts';
 import { Refusal } from '../errors.ts';
 import { firstRevisionAfter } from '../first-revision.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
+import { clearIdle, idleRowsOf, liveRowsOf } from './banks.ts';
+import { compact } from './compaction.ts';
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
 import { eachKey } from './reading.ts';
@@ -19,8 +21,6 @@ import { rowKeys } from './rows.ts';
 import { settleRights } from './staged-rights.ts';
 import { requireLeases, stage, stageChange } from './staging.ts';
 import type { Tally } from './staging.ts';
-import { PAGE } from '../steps.ts';
-import type { Steps } from '../steps.ts';
 import { beginCounting } from './usage.ts';
 
 interface Staged extends Tally {
@@ -45,37 +45,25 @@ interface Installs {
  * state. A year.
  */
 const CLOCK_AHEAD_MS = 2 ** 35;
-const DONE = InstallResponse.fromPartial({});
-
-/** Bytes of the keys and values that are staged for this install. */
-export function stagedBytes(rows: ReadableRows, id: bigint): number {
-  const { last, staged } = installsIn(rows);
-  return last === Number(id) ? (staged?.bytes ?? 0) : 0;
-}
 
 /** `all`: the rows of both banks. A step that is refused for what it holds ends its install. */
-export function* install(all: WritableRows, head: Head, command: Install): Steps<InstallResponse> {
+export function* install(all: WritableRows, head: Head, command: Install): Steps<void> {
   const installs = installsIn(all);
   const { id, step } = command.request ?? {};
   if (step?.$case === 'begin') return yield* begin(all, head, installs, step.value.replace);
   if (step === undefined) {
     discard(installs, head);
     save(all, installs);
-    return { ...DONE, revision: goOn(head, head.revision, command) };
+    return void goOn(head, head.revision, command);
   }
-  if (step.$case === 'publish' && installs.published?.id === Number(id))
-    return InstallResponse.fromJSON(installs.published.answer);
+  if (step.$case === 'publish' && installs.published?.id === Number(id)) return;
   const staged = installs.last === Number(id) ? installs.staged : undefined;
-  if (staged === undefined) {
-    if (step.$case === 'discard') return DONE;
-    throw new Refusal('this install has ended, or another one has taken its place');
-  }
-  let answer = DONE;
+  if (staged === undefined) return;
   try {
     if (step.$case === 'discard') discard(installs, head);
     else if (step.$case === 'part') yield* addPart(idleRowsOf(all, head), staged, step.value);
     else {
-      answer = yield* publish(all, head, staged, { ...command, ...step.value });
+      const answer = yield* publish(all, head, staged, { ...command, ...step.value });
       installs.published = { id: installs.last, answer: InstallResponse.toJSON(answer) };
       // The idle bank has the replaced state now.
       discard(installs, head);
@@ -83,14 +71,11 @@ export function* install(all: WritableRows, head: Head, command: Install): Steps
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     discard(installs, head);
-    save(all, installs);
-    throw error;
   }
   save(all, installs);
-  return answer;
 }
 
-function* begin(all: WritableRows, head: Head, installs: Installs, replace: boolean): Steps<InstallResponse> {
+function* begin(all: WritableRows, head: Head, installs: Installs, replace: boolean): Steps<void> {
   if (!replace) yield* requireNoKeys(all, head);
   discard(installs, head);
   clearIdle(all, head);
@@ -101,7 +86,6 @@ function* begin(all: WritableRows, head: Head, installs: Installs, replace: bool
     yield* beginCounting(idleRowsOf(all, head));
   }
   save(all, installs);
-  return { ...DONE, id: installs.staged === undefined ? 0n : BigInt(installs.last) };
 }
 
 function* addPart(idle: WritableRows, staged: Staged, { index, records, changes }: InstallPart): Steps<void> {
@@ -141,7 +125,7 @@ function* publish(
   // The new state has no history to sweep.
   head.swept = head.compacted;
   head.sweepAt = { revision: head.compacted, sub: 0 };
-  return { ...DONE, ...rights, revision };
+  return InstallResponse.fromPartial({ ...rights, revision });
 }
 
 /**

@@ -1,31 +1,23 @@
-/**
- * Leases run on a clock in the log. A learner measures how long ago it learned what the clock shows, and proposes to
- * advance it by that. The advance counts only if the clock still shows the same, so that no two learners count the same
- * time, and up to `stepMax` at most, so that an outage costs a lease no more than that.
- *
- * A lease never ends before its time. Whoever grants or renews one names an advance, too. If that counted, all earlier
- * time is behind the clock. If another one came before it, the next advance may still count some time from before the
- * lease, so the lease gets that much more. Later ones count no more of that time than the lease still allows for
- * (`Timekeeper`).
- */
-import { after, putNumber } from '../../base/bytes.ts';
+/** The leases of an old store. They run on the clock that `../lease-clock.ts` describes, and each has a row that says when it is due. */
+import { after } from '../../base/bytes.ts';
 import { idKey } from '../../base/id-key.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import type { PutRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { Refusal } from '../errors.ts';
+import type { Advance } from '../lease-clock.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
 import type { Answers } from './answers.ts';
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
-import { Refusal } from '../errors.ts';
 import { placesOf, weightOf } from './long-keys.ts';
 import { ATOMIC_VERSION, Extent, KEYS_MAX, UNSETTLED_MAX } from './marks.ts';
+import { isMarked, stateOf } from './reading.ts';
+import type { Page, Readable } from './reading.ts';
+import { ID_BYTES, keyAt, keyOf, RENEWALS_VERSION, viewOf } from './renewals.ts';
+import type { Renewals } from './renewals.ts';
 import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from './rows.ts';
 import type { Lease } from './rows.ts';
-import { eachRow, isMarked, stateOf } from './reading.ts';
-import type { AnswerRows, Page, Readable } from './reading.ts';
-import { ID_BYTES, keyAt, keyOf, RENEWALS_VERSION, viewOf } from './renewals.ts';
-import type { DeadlineOf, Renewals } from './renewals.ts';
-import { PAGE } from '../steps.ts';
-import type { Steps } from '../steps.ts';
 import { count, usageOf } from './usage.ts';
 import { Writing } from './writing.ts';
 
@@ -42,13 +34,6 @@ const NOTHING = new Uint8Array(0);
  * leases would pile up, so they move and go with the lease.
  */
 const SHORT_TTL_MAX = 600;
-
-export interface Advance {
-  /** What the clock showed. */
-  readonly clock: number;
-  /** Milliseconds since then; 0 for no advance. */
-  readonly elapsedMs: number;
-}
 
 /** The clock of one command. */
 export class Clock {
@@ -86,7 +71,7 @@ export class Clock {
    * Ends the leases whose time is over, the oldest first. To be called after all requests, so that a renewal in the same
    * command comes first. None ends once the store has reached the revision `last`.
    */
-  *end(rows: WritableRows, answers: Answers, renewals: Renewals, last = Infinity): Steps<void> {
+  *end(rows: WritableRows, answers: Answers, renewals: Renewals, last: number): Steps<void> {
     const head = this.#head;
     let left = ENDED_KEYS_MAX;
     for (const { key, id } of dueUpTo(rows, head.clock)) {
@@ -139,7 +124,7 @@ function storedLease(rows: ReadableRows, id: bigint): Lease | undefined {
 }
 
 /** When the clock must be looked at next; undefined without leases. */
-export function nextDue(rows: ReadableRows): number | undefined {
+function nextDue(rows: ReadableRows): number | undefined {
   for (const { key } of rows.range(...rowKeys.all(KIND.due))) return deadlineIn(key);
   return undefined;
 }
@@ -154,27 +139,24 @@ export function grant(rows: WritableRows, clock: Clock, id: bigint, ttl: bigint)
   clock.forgetDue();
 }
 
-/** Renews the leases with these packed ids. Returns, packed alike, the seconds that each lives again; 0 for none. */
-export function* renew(rows: WritableRows, clock: Clock, renewals: Renewals, packed: Uint8Array): Steps<Uint8Array> {
+/** Renews the leases with these packed ids. */
+export function* renew(rows: WritableRows, clock: Clock, renewals: Renewals, packed: Uint8Array): Steps<void> {
   yield* renewals.open();
-  const seconds = new Uint8Array(packed.length);
   const ids = viewOf(packed);
   for (let at = 0; at + ID_BYTES <= packed.length; at += ID_BYTES) {
     const key = keyAt(ids, at);
     const last = renewals.lastOf(key);
     const lease = last ?? (renewals.hasRoom ? leaseOf(rows, ids.getBigInt64(at)) : undefined);
     if (lease !== undefined) renewals.add(key, lease.ttl, Math.max(lease.deadline, clock.deadlineIn(lease.ttl)), last);
-    const ttl = lease?.ttl ?? (renewals.hasRoom ? 0 : renewInRow(rows, clock, ids.getBigInt64(at)));
-    putNumber(seconds, at, ttl);
+    else if (!renewals.hasRoom) renewInRow(rows, clock, ids.getBigInt64(at));
     if (last === undefined && at % (PAGE * ID_BYTES) === 0 && at > 0) yield;
   }
-  return seconds;
 }
 
 /** The same for one lease, without the queue of renewals: up to version 8, and while the queue is full. */
-export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): number {
+export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): void {
   const lease = leaseOf(rows, id);
-  if (lease === undefined) return 0;
+  if (lease === undefined) return;
   const deadline = Math.max(lease.deadline, clock.deadlineIn(lease.ttl));
   rows.set(rowKeys.lease(id), writeLease({ ...lease, deadline }));
   if (isDueExact(rows, lease)) {
@@ -182,7 +164,6 @@ export function renewInRow(rows: WritableRows, clock: Clock, id: bigint): number
     rows.set(rowKeys.due(deadline, id), PRESENT);
     clock.forgetDue();
   }
-  return lease.ttl;
 }
 
 /**
@@ -237,25 +218,10 @@ function isDueExact(rows: ReadableRows, { ttl }: Lease): boolean {
   return ttl > SHORT_TTL_MAX && usageOf(rows) !== undefined;
 }
 
-/** The ids of all leases; those that end first come first. */
-export function* leasesOf(rows: AnswerRows, deadlineOf: DeadlineOf): Steps<bigint[]> {
-  const alive: { readonly id: bigint; readonly deadline: number }[] = [];
-  yield* eachRow(rows, rowKeys.all(KIND.lease), ({ key, value }) => {
-    const [id, lease] = [idIn(key), readLease(value)];
-    if (lease.ttl === ENDED_TTL) return;
-    rows.hold?.();
-    alive.push({ id, deadline: deadlineOf(id, lease) });
-  });
-  return alive.sort((a, b) => a.deadline - b.deadline).map(({ id }) => id);
-}
-
 /** The keys that hang on a lease, in order. */
-export function* keysOf(rows: AnswerRows, now: Readable, id: bigint): Steps<Uint8Array[]> {
+function* keysOf(rows: ReadableRows, now: Readable, id: bigint): Steps<Uint8Array[]> {
   const keys: Uint8Array[] = [];
-  yield* eachKeyOf(rows, now, id, (key) => {
-    rows.hold?.(key.length);
-    keys.push(key);
-  });
+  yield* eachKeyOf(rows, now, id, (key) => keys.push(key));
   return keys;
 }
 

@@ -3,17 +3,18 @@
  * or a backup may hold such commands that were not applied yet. Their effects depend on how much they read, and learners compare the
  * rows that they leave, so nothing in this folder may change what it reads or writes.
  */
-import { numberAt } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../machine/state-machine.ts';
 import { AlarmRequest_AlarmAction, AlarmType } from '../../wire/gen-store/etcd/rpc.ts';
 import type { AlarmMember, AlarmRequest, RequestOp, TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
-import type { Request, Result } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import type { Request } from '../../wire/gen-store/synod/store/upgrade/v1/command.ts';
+import { Refusal } from '../errors.ts';
+import { packIds } from '../leases.ts';
+import type { Steps } from '../steps.ts';
 import { Answers, bytesOfPut } from './answers.ts';
 import { clearIdle, liveRowsOf } from './banks.ts';
 import { compact, sweep } from './compaction.ts';
-import { Refusal } from '../errors.ts';
 import { readHead, writeHead } from './head.ts';
 import type { Head } from './head.ts';
 import { install } from './install.ts';
@@ -21,12 +22,11 @@ import { Clock, grant, renew, renewInRow, revoke } from './leases.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { ATOMIC_VERSION } from './marks.ts';
 import { addMember, nameLeader, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
-import { packIds, Renewals, RENEWALS_VERSION } from './renewals.ts';
+import { Renewals, RENEWALS_VERSION } from './renewals.ts';
 import type { Cache } from './renewals.ts';
 import { Access, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
 import { settle } from './settling.ts';
-import type { Steps } from '../steps.ts';
 import { deleteRange, put, txn } from './txn.ts';
 import { beginCounting } from './usage.ts';
 import {
@@ -83,13 +83,16 @@ function* apply(bytes: Uint8Array, all: WritableRows, last: number, cache: Cache
   const answers = new Answers(version, work, command.markAbove);
   const renewals = new Renewals(rows, cache);
   const state: State = { version, all, rows: work.rows, head, clock, work, answers, renewals, access: undefined };
-  const results: Result[] = [];
   let pauseAt = PAUSE_WORK;
-  for (const request of command.requests) {
+  for (const [at, request] of command.requests.entries()) {
     if (head.revision >= last) break;
-    results.push(yield* one(state, request, results.length));
+    try {
+      if (work.begin(request, at)) yield* perform(state, request);
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+    }
     const isLong = answers.isTimeToPause() || work.read >= pauseAt;
-    if (!isLong && results.length % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
+    if (!isLong && (at + 1) % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
     pauseAt = work.read + PAUSE_WORK;
     yield;
   }
@@ -114,22 +117,7 @@ interface State {
   access: Access | undefined;
 }
 
-type Response = Result['response'];
-
-function* one(state: State, request: Request, at: number): Steps<Result> {
-  let response: Response;
-  let error = '';
-  try {
-    if (state.work.begin(request, at)) response = yield* perform(state, request);
-    else error = 'too many requests';
-  } catch (refusal) {
-    if (!(refusal instanceof Refusal)) throw refusal;
-    error = refusal.text;
-  }
-  return { error, revision: BigInt(state.head.revision), response };
-}
-
-function* perform(state: State, { request, user, authRevision, login }: Request): Steps<Response> {
+function* perform(state: State, { request, user, authRevision, login }: Request): Steps<void> {
   const { rows, head, clock } = state;
   const asker = { user, revision: Number(authRevision) };
   const access = state.access?.isOf(asker) === true ? state.access : new Access(rows, asker, head);
@@ -145,73 +133,55 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
     case 'deleteRange':
     case 'txn':
       return yield* changeKeys(state, request);
-    case 'leaseGrant': {
-      const { ID, TTL } = request.value;
-      grant(rows, clock, ID, TTL);
-      return { $case: 'leaseGrant', value: { header: undefined, ID, TTL, error: '' } };
-    }
+    case 'leaseGrant':
+      return grant(rows, clock, request.value.ID, request.value.TTL);
     case 'leaseRevoke':
       yield* revoke(rows, head, request.value.ID, state.answers, state.renewals);
-      clock.forgetDue();
-      return undefined;
-    case 'leaseKeepAlive': {
-      const { ID } = request.value;
-      const ttl =
-        state.version < RENEWALS_VERSION
-          ? renewInRow(rows, clock, ID)
-          : numberAt(yield* renew(rows, clock, state.renewals, packIds([ID])), 0);
-      return { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL: BigInt(ttl) } };
-    }
+      return clock.forgetDue();
+    case 'leaseKeepAlive':
+      if (state.version < RENEWALS_VERSION) return renewInRow(rows, clock, request.value.ID);
+      return yield* renew(rows, clock, state.renewals, packIds([request.value.ID]));
     case 'renew':
       // Its work is bounded by its size, and a lease may end if its renewal is put off.
       state.work.commit();
-      return { $case: 'renew', value: { ttls: yield* renew(rows, clock, state.renewals, request.value) } };
+      return yield* renew(rows, clock, state.renewals, request.value);
     case 'sweep':
       // It changes the head while it reads.
       state.work.commit();
       if (head.marks.length > 0) yield* settle(rows, head);
       else sweep(rows, head, request.value.events);
-      clearIdle(state.all, head);
-      return undefined;
+      return clearIdle(state.all, head);
     case 'install':
       state.access = undefined;
       // Each bank has leases of its own.
       yield* state.renewals.close();
       clock.forgetDue();
-      return { $case: 'install', value: yield* install(state.all, head, request.value) };
+      return yield* install(state.all, head, request.value);
     case 'alarm':
       if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)
         throw new Refusal('too many requests');
-      return { $case: 'alarm', value: { header: undefined, alarms: alarm(rows, head, request.value) } };
+      return alarm(rows, head, request.value);
     case 'noSpace': {
       const value = { action: AlarmRequest_AlarmAction.ACTIVATE, memberID: request.value, alarm: AlarmType.NOSPACE };
-      alarm(rows, head, value);
-      return undefined;
+      return alarm(rows, head, value);
     }
     case 'begin':
-      begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax), state.version);
-      return undefined;
+      return begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax), state.version);
     case 'publish':
-      setMember(rows, request.value);
-      return undefined;
+      return setMember(rows, request.value);
     case 'memberStart':
-      startMember(rows, request.value);
-      return undefined;
+      return startMember(rows, request.value);
     default:
       // It may be about rights.
       state.access = undefined;
       manage(state, request);
       // Some look at all users.
       yield;
-      return undefined;
   }
 }
 
-/**
- * Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also
- * ask before they propose.
- */
-export function* admit(head: Head, request: Change | undefined, access: Access): Steps<void> {
+/** Throws a Refusal if the caller may not ask for this, or the store is too full for it. */
+function* admit(head: Head, request: Change | undefined, access: Access): Steps<void> {
   switch (request?.$case) {
     case 'put':
       yield* access.put(request.value);
@@ -262,25 +232,21 @@ function begin(head: Head, revision: number, version: number): void {
 }
 
 /** Whoever finds a reason to refuse does so before the first change. */
-function* changeKeys({ rows, head, answers, version }: State, request: KeyChange): Steps<Response> {
+function* changeKeys({ rows, head, answers, version }: State, request: KeyChange): Steps<void> {
   // A long deletion keeps the whole log waiting, at every learner.
   const looked = request.$case === 'deleteRange' ? answers.counted(rows) : rows;
   const writing = new Writing(looked, head, version);
-  let response: Response;
   if (request.$case === 'put') {
     answers.take({ bytes: bytesOfPut(rows, head, request.value), deleted: 0 });
-    response = { $case: 'put', value: yield* put(writing, request.value) };
+    yield* put(writing, request.value);
   } else if (request.$case === 'deleteRange') {
     const { rangeEnd, prevKv } = request.value;
     const op = { request: { $case: 'requestDeleteRange', value: request.value } } as const;
     const extents = prevKv || rangeEnd.length > 0 ? yield* answers.takeFor(rows, looked, head, [op]) : undefined;
-    response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value, extents) };
-  } else {
-    response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers }) };
-  }
+    yield* deleteRange(writing, request.value, extents);
+  } else yield* txn(writing, request.value, answers);
   writing.end();
   head.hasLongKeys ||= version >= LONG_KEYS_VERSION && putsLongKey({ request });
-  return response;
 }
 
 type Change = NonNullable<Request['request']>;
@@ -343,20 +309,18 @@ function isPutting({ request }: RequestOp): boolean {
   return request?.$case === 'requestPut' || (request?.$case === 'requestTxn' && mayPut(request.value));
 }
 
-/** The alarms that are on, of one kind or all; or the one that was switched on or off. */
-function alarm(rows: WritableRows, head: Head, { action, memberID, alarm: kind }: AlarmRequest): AlarmMember[] {
-  if (action === AlarmRequest_AlarmAction.GET)
-    return alarmsOf(rows).filter((each) => kind === AlarmType.NONE || each.alarm === kind);
+function alarm(rows: WritableRows, head: Head, { action, memberID, alarm: kind }: AlarmRequest): void {
+  // The rows that were read for the answer count as work.
+  if (action === AlarmRequest_AlarmAction.GET) return void alarmsOf(rows);
   // Clients can send any number.
-  if (!Object.values<number>(AlarmType).includes(kind) || action > AlarmRequest_AlarmAction.DEACTIVATE) return [];
+  if (!Object.values<number>(AlarmType).includes(kind) || action > AlarmRequest_AlarmAction.DEACTIVATE) return;
   const key = rowKeys.alarm(memberID, kind);
   const isOn = rows.get(key) !== undefined;
   const shallBeOn = action === AlarmRequest_AlarmAction.ACTIVATE;
-  if (kind === AlarmType.NONE || isOn === shallBeOn) return isOn && shallBeOn ? [{ memberID, alarm: kind }] : [];
+  if (kind === AlarmType.NONE || isOn === shallBeOn) return;
   if (shallBeOn) rows.set(key, PRESENT);
   else rows.delete(key);
   if (kind === AlarmType.NOSPACE) head.full += shallBeOn ? 1 : -1;
-  return [{ memberID, alarm: kind }];
 }
 
 export function alarmsOf(rows: ReadableRows): AlarmMember[] {

@@ -9,10 +9,13 @@
 import { compareBytes } from '../../base/batch.ts';
 import { after, joined } from '../../base/bytes.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
+import type { Bounds } from '../bounds.ts';
+import { isBefore } from '../events.ts';
+import type { KeyState } from '../events.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
 import { PLAIN_KEY_BYTES_MAX, readMark, rowKeys } from './rows.ts';
-import type { Bounds, KeyState, Mark, Place } from './rows.ts';
+import type { Mark } from './rows.ts';
 
 /**
  * From this version of commands on, every deletion has one revision, and deleted keys are kept apart from the others.
@@ -83,15 +86,6 @@ export function markOver<M extends Mark>(marks: readonly M[], key: Uint8Array, s
       compareBytes(key, mark.from) >= 0 &&
       compareBytes(key, mark.below) < 0,
   );
-}
-
-export function isBefore(a: Place, b: Place): boolean {
-  return a.revision < b.revision || (a.revision === b.revision && a.sub < b.sub);
-}
-
-/** The place that follows those of the mark's events. */
-export function placeAfter({ revision, sub, count }: Mark): Place {
-  return { revision, sub: sub + count };
 }
 
 /** The marks of these revisions, settled or not, in order. Nothing else may be read while the loop runs. */

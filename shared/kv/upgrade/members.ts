@@ -6,6 +6,7 @@ import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts'
 import { Member } from '../../wire/gen-store/etcd/rpc.ts';
 import type { MemberUpdateRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from '../errors.ts';
+import { isStarted } from '../members.ts';
 import { KIND, rowKeys } from './rows.ts';
 
 /** Clients may add members that never start, so somebody has to stop them. */
@@ -14,16 +15,9 @@ const UNSTARTED_MAX = 100;
 /** From this version of commands on, the last member is not removed. */
 const LAST_MEMBER_VERSION = 5;
 
-/** From this version of commands on, a member can be named as the leader. */
-export const MOVE_LEADER_VERSION = 9;
-
 /** In the order of their ids. */
 export function membersOf(rows: ReadableRows): Member[] {
   return [...rows.range(...rowKeys.all(KIND.member))].map(({ value }) => Member.decode(value));
-}
-
-export function isStarted({ name }: Member): boolean {
-  return name !== '';
 }
 
 export function setMember(rows: WritableRows, member: Member): void {

@@ -1,28 +1,26 @@
 /** Keys and values as they are, and as they were at an earlier revision. */
 import { compareBytes } from '../../base/batch.ts';
-import { after, copyOf, partOf, textOfBytes } from '../../base/bytes.ts';
+import { after, partOf } from '../../base/bytes.ts';
 import type { ReadableRows, Row } from '../../machine/state-machine.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
+import { isWithin, overlap } from '../bounds.ts';
+import type { Bounds } from '../bounds.ts';
+import type { KeyState, Place } from '../events.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
 import type { Head } from './head.ts';
 import { placesOf } from './long-keys.ts';
 import { markOver } from './marks.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
-import type { Bounds, Event, KeyState, Place } from './rows.ts';
-import { PAGE } from '../steps.ts';
-import type { Steps } from '../steps.ts';
+import type { Event } from './rows.ts';
 
 /** After so many events that are looked up, or bytes of values, there is a pause. */
 const PAUSE_EVENTS = 100;
 export const PAUSE_BYTES = 1024 * 1024;
-/** Rows that are passed over between two pauses. */
-const PASSED = 20_000;
-/** How many revisions back keys are counted by what has changed since. */
-const RECENT = 2_000;
 /** What a key needs in an answer beyond its name and value. It decides results. */
 const KEY_BYTES = 64;
 
 /** What a reader needs of the head. The revisions from `compacted` to `revision` can be read. */
-export type Readable = Readonly<Pick<Head, 'revision' | 'compacted' | 'swept' | 'deletedAt' | 'markedAt' | 'marks'>>;
+export type Readable = Readonly<Pick<Head, 'revision' | 'compacted' | 'swept' | 'deletedAt' | 'marks'>>;
 
 export interface Found {
   readonly key: Uint8Array;
@@ -42,31 +40,10 @@ export interface Newest extends KeyState {
 
 /** Rows from which an answer is made. */
 export interface AnswerRows extends ReadableRows {
-  /** Throws a Refusal if there is no room for one more key, or lease, in memory. */
-  readonly hold?: (keyBytes?: number) => void;
+  /** Counts one more key that was found. Throws a Refusal if there are too many. */
+  readonly hold?: () => void;
   /** Throws a Refusal if there is no time to read a value of this size. */
   readonly expectValue?: (bytes: number) => void;
-}
-
-/** The range that a client means: an empty end stands for one key, and one zero byte for all from `key` on. */
-export function boundsOf(key: Uint8Array, rangeEnd: Uint8Array): Bounds {
-  if (rangeEnd.length === 0) return { from: key, below: after(key) };
-  return { from: key, below: isOpen(rangeEnd) ? undefined : rangeEnd };
-}
-
-export function isOpen(rangeEnd: Uint8Array): boolean {
-  return rangeEnd.length === 1 && rangeEnd[0] === 0;
-}
-
-export function isWithin({ from, below }: Bounds, key: Uint8Array): boolean {
-  return compareBytes(key, from) >= 0 && (below === undefined || compareBytes(key, below) < 0);
-}
-
-export function overlap(a: Bounds, b: Bounds): boolean {
-  return (
-    (b.below === undefined || compareBytes(a.from, b.below) < 0) &&
-    (a.below === undefined || compareBytes(b.from, a.below) < 0)
-  );
 }
 
 /** The key's present state, undefined if it is not there. */
@@ -97,7 +74,7 @@ export function eventAt(rows: ReadableRows, place: Place): Event | undefined {
 }
 
 /** Tells when it is time for a pause: events are read with their values, of any size. */
-export class Pace {
+class Pace {
   #bytes = 0;
 
   isPauseAfter({ key, value }: Event): boolean {
@@ -145,23 +122,17 @@ export function* eachRow(
   }
 }
 
-/**
- * Calls `visit` for each key of the range as it was at a revision, in order, until there are enough. `firstPage`: how
- * many keys to read at first. What a command reads decides results, so commands leave it out.
- */
+/** Calls `visit` for each key of the range as it was at a revision, in order. */
 export function* eachKey(
   rows: ReadableRows,
   now: Readable,
   { from, below }: Bounds,
   revision: number,
   visit: (found: Found) => void,
-  isEnough = (): boolean => false,
-  firstPage = PAGE,
 ): Steps<void> {
   const pace = new Pace();
-  for (let first: Uint8Array | undefined = from; first !== undefined && !isEnough();) {
-    const size = first === from ? firstPage : PAGE;
-    const { items, next }: Page<Found> = pageOfKeys(rows, { from: first, below }, revision < now.deletedAt, size);
+  for (let first: Uint8Array | undefined = from; first !== undefined;) {
+    const { items, next }: Page<Found> = pageOfKeys(rows, { from: first, below }, revision < now.deletedAt);
     const covered = { from: first, below: next ?? below };
     const marks = now.marks.filter((mark) => mark.revision <= revision && overlap(mark, covered));
     for (const found of items) {
@@ -171,24 +142,24 @@ export function* eachKey(
       visit(then === state ? found : { key, state: then });
     }
     first = next;
-    if ((next !== undefined && !isEnough()) || rows.isTimeToPause?.() === true) yield;
+    if (next !== undefined || rows.isTimeToPause?.() === true) yield;
   }
 }
 
 /** The first keys of a range with their newest stored states, in order. `withDeleted`: also those in `deleted` rows. */
-export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = false, size = PAGE): Page<Found> {
-  const present = pageOf(rows, 'key', bounds, size);
+export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = false): Page<Found> {
+  const present = pageOf(rows, 'key', bounds);
   if (!withDeleted) return present;
-  const deleted = pageOf(rows, 'deleted', { from: bounds.from, below: present.next ?? bounds.below }, PAGE);
+  const deleted = pageOf(rows, 'deleted', { from: bounds.from, below: present.next ?? bounds.below });
   const covered = { from: bounds.from, below: deleted.next };
   const items = [...present.items.filter(({ key }) => isWithin(covered, key)), ...deleted.items];
   return { items: items.sort((a, b) => compareBytes(a.key, b.key)), next: deleted.next ?? present.next };
 }
 
-function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds, size: number): Page<Found> {
+function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds): Page<Found> {
   const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](below);
   const items: Found[] = [];
-  let left = size;
+  let left = PAGE;
   // Nothing else may be read while the loop runs.
   for (const row of rows.range(rowKeys[kind](from), end)) {
     const key = partOf(row.key, 1);
@@ -202,46 +173,21 @@ export function sizeOfKey(key: Uint8Array, value: number): number {
   return key.length + value + KEY_BYTES;
 }
 
-/** A key with its value, as clients get it. */
-export function withValue(rows: ReadableRows, { key, state }: Found): KeyValue {
+export function readValue(rows: ReadableRows, state: KeyState): Uint8Array {
   const event = eventAt(rows, state);
   if (event === undefined) throw new Error(`the event of revision ${state.revision} is missing`);
-  return keyValue(key, state, event.value);
+  return event.value;
 }
 
-/** The same for many keys. */
-export function* withValues(rows: ReadableRows, found: readonly Found[]): Steps<KeyValue[]> {
-  const kvs: KeyValue[] = [];
+export function* readValues(rows: ReadableRows, found: readonly Found[]): Steps<Uint8Array[]> {
+  const values: Uint8Array[] = [];
   let bytes = 0;
-  for (const each of found) {
-    kvs.push(withValue(rows, each));
-    bytes += each.state.size;
-    if (kvs.length % PAGE > 0 && bytes < PAUSE_BYTES) continue;
+  for (const { state } of found) {
+    values.push(readValue(rows, state));
+    bytes += state.size;
+    if (values.length % PAGE > 0 && bytes < PAUSE_BYTES) continue;
     bytes = 0;
     yield;
   }
-  return kvs;
-}
-
-/** `state`: what clients see of it. */
-export function keyValue(
-  key: Uint8Array,
-  state: Pick<KeyState, 'create' | 'revision' | 'version' | 'lease'>,
-  value: Uint8Array,
-): KeyValue {
-  const { create, revision, version, lease } = state;
-  return {
-    key,
-    createRevision: BigInt(create),
-    modRevision: BigInt(revision),
-    version: BigInt(version),
-    value,
-    lease,
-  };
-}
-
-/** The key as it is, with its value. */
-export function find(rows: ReadableRows, now: Readable, key: Uint8Array): KeyValue | undefined {
-  const state = stateOf(rows, now, key);
-  return state === undefined ? undefined : withValue(rows, { key, state });
+  return values;
 }

@@ -13,9 +13,10 @@ import { putNumber } from '../../base/bytes.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import { packIds } from '../leases.ts';
+import type { Steps } from '../steps.ts';
 import { KIND } from './rows.ts';
 import type { Lease } from './rows.ts';
-import type { Steps } from '../steps.ts';
 
 /** Commands from this version on use the queue. */
 export const RENEWALS_VERSION = 9;
@@ -34,9 +35,9 @@ const PAUSE_ROWS = 16;
 const ENDS = Uint8Array.of(KIND.renewals);
 
 /** An id as the key of a `Map`: four characters. V8 hashes texts with a seed, so nobody can choose ids that collide. */
-export type LeaseKey = string;
+type LeaseKey = string;
 
-export interface Renewal {
+interface Renewal {
   readonly key: LeaseKey;
   readonly ttl: number;
   deadline: number;
@@ -52,10 +53,7 @@ class Index {
   entries = 0;
   /** The number of the next row. */
   next: number;
-  /**
-   * From the rows, so the next command reads it anew: a command that may be given up has changed it, and not yet the
-   * rows; or it comes from a reader, whose snapshot may be of a state that a copy has replaced.
-   */
+  /** A command has changed the index and not yet the rows. If that command is abandoned, the next one reads the index anew. */
   mayDiffer = false;
 
   constructor(next: number) {
@@ -89,9 +87,8 @@ class Index {
 }
 
 /** When a lease is over. */
-export type DeadlineOf = (id: bigint, lease: Lease) => number;
+type DeadlineOf = (id: bigint, lease: Lease) => number;
 
-/** For readers. They may see the renewals of a command that is chosen, and not yet applied to its end. */
 export function* deadlines(rows: ReadableRows): Steps<DeadlineOf> {
   const index = yield* readIndex(rows);
   return (id, { deadline }) => Math.max(deadline, index.last.get(keyOf(id))?.deadline ?? 0);
@@ -99,7 +96,7 @@ export function* deadlines(rows: ReadableRows): Steps<DeadlineOf> {
 
 /** Keeps the index of the queue from one command to the next. */
 export interface Cache {
-  kept?: unknown;
+  kept?: Index;
 }
 
 /** The queue as one command changes it. Call `open` before anything else, and `close` at the end. */
@@ -112,14 +109,14 @@ export class Renewals {
   #added = 0;
 
   /** `rows`: their work must not be counted, because it is more at a learner that has to read the index. */
-  constructor(rows: WritableRows, cache: Cache = {}) {
+  constructor(rows: WritableRows, cache: Cache) {
     this.#rows = rows;
     this.#cache = cache;
   }
 
   *open(): Steps<void> {
     if (this.#index !== undefined) return;
-    const kept = this.#cache.kept as Index | undefined;
+    const kept = this.#cache.kept;
     const isCurrent = kept?.mayDiffer === false && kept.next === endsOf(this.#rows).next;
     this.#cache.kept = this.#index = isCurrent ? kept : yield* readIndex(this.#rows);
   }
@@ -203,13 +200,6 @@ export function keyAt(ids: DataView, at: number): LeaseKey {
 
 export function keyOf(id: bigint): LeaseKey {
   return keyAt(viewOf(packIds([id])), 0);
-}
-
-export function packIds(ids: readonly bigint[]): Uint8Array {
-  const packed = new Uint8Array(ids.length * ID_BYTES);
-  const view = viewOf(packed);
-  for (let at = 0; at < ids.length; at++) view.setBigInt64(at * ID_BYTES, ids[at] as bigint);
-  return packed;
 }
 
 export function viewOf(bytes: Uint8Array): DataView {

@@ -9,20 +9,19 @@ import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import { Permission_Type, Role, User } from '../../wire/gen-store/etcd/auth.ts';
 import type { PutRequest, RequestOp, TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { boundsOf } from '../bounds.ts';
 import { Refusal } from '../errors.ts';
-import { grantedBy } from './grants.ts';
-import { readHead } from './head.ts';
-import { keyFrom, leaseOf } from './leases.ts';
-import { boundsOf, isMarked } from './reading.ts';
-import type { Readable } from './reading.ts';
-import { rowKeys } from './rows.ts';
 import { Spans } from '../spans.ts';
 import type { Steps } from '../steps.ts';
+import { keyFrom, leaseOf } from './leases.ts';
+import { isMarked } from './reading.ts';
+import type { Readable } from './reading.ts';
+import { rowKeys } from './rows.ts';
 
 /** The name of the user, and of the role, that may do everything. */
 export const ROOT = 'root';
 
-export interface Rights {
+interface Rights {
   readonly isOn: boolean;
   /** Rises with every change of users and roles. Changes of keys that were allowed by an earlier one are refused. */
   readonly revision: number;
@@ -31,7 +30,7 @@ export interface Rights {
 }
 
 /** Who asks. `revision`: that of the rights when this was found out; 0 for nobody. */
-export interface Asker {
+interface Asker {
   readonly user: string;
   readonly revision: number;
 }
@@ -82,7 +81,7 @@ export function roleOf(rows: ReadableRows, name: string): Role | undefined {
 }
 
 /** Stays the same exactly as long as the tokens of this user are valid. Undefined if there is no such user. */
-export function loginOf(rows: ReadableRows, name: string): Uint8Array | undefined {
+function loginOf(rows: ReadableRows, name: string): Uint8Array | undefined {
   const user = userOf(rows, name);
   return user === undefined
     ? undefined
@@ -98,24 +97,20 @@ export class Access {
   readonly #spans = new Map<Permission_Type, Spans>();
   /** Leases that the caller may use: it may hang thousands of keys on one. */
   readonly #usable = new Set<string>();
-  #now: Readable | undefined;
+  readonly #now: Readable;
+  /** Searches for keys of leases so far: one for each lease, and one for each permitted range in which it has keys. */
   #searches = 0;
   #searchesMax = Infinity;
   #pauseAt = PAUSE_SEARCHES;
   #hasRootRole: boolean | undefined;
   #bytesSincePause = 0;
 
-  /** `now`: a command gives its head, which is not in the rows yet. */
-  constructor(rows: ReadableRows, asker: Asker, now?: Readable) {
+  /** `now` is the head of the command, which is not in the rows yet. */
+  constructor(rows: ReadableRows, asker: Asker, now: Readable) {
     this.#now = now;
     this.#rows = rows;
     this.#rights = readRights(rows);
     this.#asker = asker;
-  }
-
-  /** Searches for keys of leases so far: one for each lease, and one for each permitted range in which it has keys. */
-  get searches(): number {
-    return this.#searches;
   }
 
   /**
@@ -164,28 +159,11 @@ export class Access {
     if (!user.roles.includes(ROOT)) throw new Refusal('permission denied');
   }
 
-  /** Root sees all users and roles; others themselves, and the roles that they have. */
-  see({ user = '', role = '' }: { readonly user?: string; readonly role?: string }): void {
-    const { user: self } = this.#asker;
-    const isOwn = user === self || userOf(this.#rows, self)?.roles.includes(role) === true;
-    if (self === '' || !isOwn) this.manage();
-  }
-
-  /** Root sees all leases; others only if they may read every key that hangs on one. */
-  *seeLeases(ids: readonly bigint[]): Steps<void> {
-    this.identify();
-    if (!this.#rights.isOn || this.#isRoot()) return;
-    for (const id of ids) {
-      yield* this.#requireKeysOf(id, Permission_Type.READ);
-      if (this.#isTimeToPause()) yield;
-    }
-  }
-
   /** Whoever ends a lease, or hangs a key on it, decides over all its keys. */
   *useLease(id: bigint): Steps<void> {
     if (!this.#rights.isOn || this.#usable.has(idKey(id)) || leaseOf(this.#rows, id) === undefined || this.#isRoot())
       return;
-    yield* this.#requireKeysOf(id, Permission_Type.WRITE);
+    yield* this.#requireKeysOf(id);
     this.#usable.add(idKey(id));
   }
 
@@ -240,14 +218,14 @@ export class Access {
    * Looks for keys of the lease where nothing is allowed, and not at each of its keys: all learners do this for every
    * change with a lease, and a user may hang any number of keys on it.
    */
-  *#requireKeysOf(id: bigint, type: Permission_Type): Steps<void> {
+  *#requireKeysOf(id: bigint): Steps<void> {
     this.#countSearch();
     for (let key = keyFrom(this.#rows, id, NOTHING); key !== undefined;) {
-      const end = this.#allowed(type).endOf(key);
+      const end = this.#allowed(Permission_Type.WRITE).endOf(key);
       if (end === undefined) return;
       const isAllowed = compareBytes(end, key) !== 0;
       if (isAllowed) this.#countSearch();
-      else if (!isMarked(this.#rows, (this.#now ??= readHead(this.#rows)), key)) throw new Refusal('permission denied');
+      else if (!isMarked(this.#rows, this.#now, key)) throw new Refusal('permission denied');
       if (this.#isTimeToPause() || (!isAllowed && this.#rows.isTimeToPause?.() === true)) yield;
       key = keyFrom(this.#rows, id, isAllowed ? end : after(key));
     }
@@ -274,7 +252,8 @@ export class Access {
     if (user.roles.includes(ROOT)) return new Spans([{ from: NOTHING, below: undefined }]);
     // The rows are read every time, because the work that is counted for them decides results (R11).
     const roles = user.roles.flatMap((role) => this.#rows.get(rowKeys.role(role)) ?? []);
-    // Each store has its own key for tokens.
-    return grantedBy(roles, type, () => JSON.stringify([this.#rights.tokenKey.join(), user.roles]));
+    const permissions = roles.flatMap((row) => Role.decode(row).keyPermission);
+    const granting = permissions.filter(({ permType }) => permType === type || permType === Permission_Type.READWRITE);
+    return new Spans(granting.map(({ key, rangeEnd }) => boundsOf(key, rangeEnd)));
   }
 }

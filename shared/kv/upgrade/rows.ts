@@ -27,6 +27,7 @@
 import { numberAt, putNumber, putUint32, uint32At } from '../../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import { KEY_BYTES_MAX } from '../../machine/state-machine.ts';
+import type { KeyState, Place } from '../events.ts';
 
 /** The first byte of a row's key. The numbers are part of the format. */
 export const KIND = {
@@ -56,29 +57,6 @@ export const KIND = {
 export const PLAIN_KEY_BYTES_MAX = KEY_BYTES_MAX - 9;
 /** Of the name of a user or role. Every request and token of a user has its name. */
 export const NAME_BYTES_MAX = PLAIN_KEY_BYTES_MAX;
-
-/** The keys from `from` on, below `below`; undefined: to the last one. */
-export interface Bounds {
-  readonly from: Uint8Array;
-  readonly below: Uint8Array | undefined;
-}
-
-/** Where an event stands: its revision, and its place among the events of that revision. */
-export interface Place {
-  readonly revision: number;
-  readonly sub: number;
-}
-
-/** The state of a key after its newest event. A deleted one has version 0. */
-export interface KeyState extends Place {
-  /** The revision that made the key. */
-  readonly create: number;
-  readonly version: number;
-  /** 0 for none. */
-  readonly lease: bigint;
-  /** Bytes of the value. */
-  readonly size: number;
-}
 
 export interface Event extends KeyState {
   readonly key: Uint8Array;
@@ -110,6 +88,8 @@ export interface Lease {
 
 /** A row that says all by its key. */
 export const PRESENT = Uint8Array.of(1);
+
+export type { KeyState, Place };
 
 const NOTHING = new Uint8Array(0);
 
@@ -211,7 +191,7 @@ function putState(to: ByteWriter, { revision, sub, create, version, lease, size 
   else to.varint(1).raw(idBytes(lease));
 }
 
-export function stateFrom(from: ByteReader): KeyState {
+function stateFrom(from: ByteReader): KeyState {
   const revision = from.varint();
   const sub = from.varint();
   const create = from.varint();

@@ -1,12 +1,12 @@
 /** Writes the rows of the deletions that marks stand for (`marks.ts`). No answer and no event changes by that. */
 import type { WritableRows } from '../../machine/state-machine.ts';
+import type { Steps } from '../steps.ts';
 import type { Head, Unsettled } from './head.ts';
 import { pageOfLease } from './leases.ts';
 import { weightOf } from './long-keys.ts';
 import { ATOMIC_VERSION, markOver } from './marks.ts';
 import { newestOf, pageOfKeys } from './reading.ts';
 import type { Found, Page } from './reading.ts';
-import type { Steps } from '../steps.ts';
 import { Writing } from './writing.ts';
 
 /**

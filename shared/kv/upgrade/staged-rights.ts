@@ -6,9 +6,9 @@ import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts'
 import { User } from '../../wire/gen-store/etcd/auth.ts';
 import type { Role } from '../../wire/gen-store/etcd/auth.ts';
 import { Refusal } from '../errors.ts';
+import type { Steps } from '../steps.ts';
 import { readRights, roleOf, ROOT, userOf, writeRights } from './rights.ts';
 import { NAME_BYTES_MAX } from './rows.ts';
-import type { Steps } from '../steps.ts';
 import { byBytes, deleteUsersAndRoles, GRANTS_MAX, namesOf, putRole, putUser } from './users.ts';
 
 /** Users that an answer names. */

@@ -5,14 +5,14 @@ import { Event_EventType, KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import type { Event } from '../../wire/gen-store/etcd/kv.ts';
 import type { SnapshotLease } from '../../wire/gen-store/synod/store/v1/snapshot.ts';
 import { Refusal } from '../errors.ts';
+import type { KeyState } from '../events.ts';
+import type { Recorded } from '../snapshot.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
 import { leaseOf, TTL_MAX } from './leases.ts';
 import { weightOf } from './long-keys.ts';
 import { idIn, KIND, PRESENT, readKey, rowKeys, writeEvent, writeKey, writeLease } from './rows.ts';
-import type { KeyState } from './rows.ts';
-import type { Recorded } from '../snapshot.ts';
 import { stageRole, stageUser } from './staged-rights.ts';
-import { PAGE } from '../steps.ts';
-import type { Steps } from '../steps.ts';
 import { count } from './usage.ts';
 
 /** What the head must know of the staged state. */

@@ -4,158 +4,81 @@
  */
 import { compareBytes } from '../../base/batch.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { Compare_CompareResult as Wanted, Compare_CompareTarget as Target } from '../../wire/gen-store/etcd/rpc.ts';
 import type {
   Compare,
   DeleteRangeRequest,
-  DeleteRangeResponse,
   PutRequest,
-  PutResponse,
   RangeRequest,
-  RangeResponse,
   RequestOp,
-  ResponseOp,
   TxnRequest,
-  TxnResponse,
 } from '../../wire/gen-store/etcd/rpc.ts';
-import type { Answers } from './answers.ts';
+import { boundsOf } from '../bounds.ts';
 import { countOps } from '../checks.ts';
-import type { Extents } from './deletions.ts';
 import { Refusal } from '../errors.ts';
+import type { KeyState } from '../events.ts';
+import type { Steps } from '../steps.ts';
+import type { Answers } from './answers.ts';
+import type { Extents } from './deletions.ts';
 import { leaseOf, reserveKeys } from './leases.ts';
 import { requireStorable } from './long-keys.ts';
 import { Extent } from './marks.ts';
-import { range, revisionHeader } from './range.ts';
-import { boundsOf, eachKey, find, PAUSE_BYTES, stateOf, withValue } from './reading.ts';
+import { range } from './range.ts';
+import { eachKey, PAUSE_BYTES, readValue, stateOf } from './reading.ts';
 import type { AnswerRows, Found, Readable } from './reading.ts';
-import type { Bounds, KeyState } from './rows.ts';
-import { PAGE } from '../steps.ts';
-import type { Steps } from '../steps.ts';
 import type { Writing } from './writing.ts';
 
-/** After so many operations there is a pause. */
+/** The most operations between two pauses. */
 const PAUSE_OPS = 50;
 const NOTHING = new Uint8Array(0);
 const ABSENT: KeyState = { revision: 0, sub: 0, create: 0, version: 0, lease: 0n, size: 0 };
 
 /** The branch that was chosen, and those of the transactions within it, by their places. */
 interface Branch {
-  readonly succeeded: boolean;
   readonly ops: readonly RequestOp[];
   readonly inner: readonly (Branch | undefined)[];
-}
-
-type Past = ReadonlyMap<RangeRequest, RangeResponse>;
-
-/** What is found out before the first change. */
-interface Plan {
-  readonly past?: Past | undefined;
-  /** Given if the deletions leave marks. */
-  readonly extents?: Extents | undefined;
-  /** Answers a range. Default: `range`. */
-  readonly read?: (request: RangeRequest) => Steps<RangeResponse>;
 }
 
 /** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
 const PAST_FIRST_VERSION = 6;
 
-/**
- * A transaction in which nothing writes, in whatever depth. etcd sends inner ones through its log, where a mere reader
- * could hold up all writes.
- */
-export function isReadOnly({ success, failure }: TxnRequest): boolean {
-  return [...success, ...failure].every(({ request }) =>
-    request?.$case === 'requestTxn' ? isReadOnly(request.value) : request?.$case === 'requestRange',
-  );
-}
-
-/** Throws a Refusal before anything changes. `rows` are those of `changes`. */
-export function* txn(
-  rows: ReadableRows,
-  now: Readable,
-  request: TxnRequest,
-  { changes, answers }: { readonly changes: Writing; readonly answers: Answers },
-): Steps<TxnResponse> {
-  // It keeps the whole log waiting, at every learner.
-  const looked = answers.limited(rows, countOps(request));
-  const branch = yield* choose(looked, now, request);
-  check(looked, now, branch, changes.version);
-  const { succeeded, responses } = yield* run(
-    rows,
-    now,
-    branch,
-    changes,
-    yield* prepare(looked, branch, changes, answers),
-  );
-  return { header: revisionHeader(changes.revision), succeeded, responses };
-}
-
-/** The same for one that `isReadOnly`. `read` answers its ranges. */
-export function* readOnlyTxn(
-  rows: AnswerRows,
-  now: Readable,
-  request: TxnRequest,
-  read: NonNullable<Plan['read']>,
-): Steps<TxnResponse> {
-  const branch = yield* choose(rows, now, request);
-  check(rows, now, branch, Infinity);
-  return yield* run(rows, now, branch, undefined, { read });
-}
-
-function* prepare(looked: AnswerRows, branch: Branch, writing: Writing, answers: Answers): Steps<Plan> {
+/** Throws a Refusal before anything changes. */
+export function* txn(writing: Writing, request: TxnRequest, answers: Answers): Steps<void> {
   const { rows, head, version } = writing;
+  const looked = answers.limited(rows, countOps(request));
+  const branch = yield* choose(looked, head, request);
+  check(looked, head, branch, version);
   const ops = opsOf(branch);
   const extents = yield* answers.takeFor(rows, looked, head, ops);
-  const past = version >= PAST_FIRST_VERSION && ops.some(namesRevision) ? yield* readPast(rows, head, ops) : undefined;
   const leased: PutRequest[] = [];
-  for (const { request } of ops)
-    if (request?.$case === 'requestPut' && request.value.lease !== 0n) leased.push(request.value);
+  for (const { request: op } of ops) {
+    if (op?.$case === 'requestPut' && op.value.lease !== 0n) leased.push(op.value);
+    if (op?.$case === 'requestRange' && isReadFirst(op.value, version)) yield* range(rows, head, op.value);
+  }
   if (leased.length > 0) yield* reserveKeys(writing, leased);
-  return { past, extents };
+  yield* run(writing, branch, extents);
 }
 
-export function* put(writing: Writing, request: PutRequest): Steps<PutResponse> {
+export function* put(writing: Writing, request: PutRequest): Steps<void> {
   checkPut(writing.rows, writing.head, request, writing.version);
   if (request.lease !== 0n) yield* reserveKeys(writing, [request]);
-  return putNow(writing, request);
+  putNow(writing, request);
 }
 
-/**
- * With `extents` it leaves a mark, and the answer lacks the deleted values: the learner that was asked reads them
- * later.
- */
-export function* deleteRange(
-  writing: Writing,
-  request: DeleteRangeRequest,
-  extents: Extents | undefined,
-): Steps<DeleteRangeResponse> {
-  const prevKvs: KeyValue[] = [];
+/** With `extents` it leaves a mark, and reads no values. */
+export function* deleteRange(writing: Writing, request: DeleteRangeRequest, extents: Extents | undefined): Steps<void> {
   const bounds = boundsOf(request.key, request.rangeEnd);
-  const deleted =
-    extents === undefined
-      ? yield* writing.deleteRange(bounds, request.prevKv ? prevKvs : undefined)
-      : yield* markRange(writing, bounds, extents.get(request));
-  return { header: revisionHeader(writing.revision), deleted: BigInt(deleted), prevKvs };
-}
-
-function* markRange(writing: Writing, bounds: Bounds, counted: Extent | undefined): Steps<number> {
+  if (extents === undefined) return yield* writing.deleteRange(bounds, request.prevKv);
   const { rows, head, revision } = writing;
-  const extent = counted ?? new Extent();
-  if (counted === undefined)
-    yield* eachKey(rows, head, bounds, revision, ({ key }) => {
-      extent.add(head, key);
-    });
+  const extent = extents.get(request) ?? new Extent();
+  if (!extents.has(request)) yield* eachKey(rows, head, bounds, revision, ({ key }) => extent.add(head, key));
   writing.mark(extent, bounds);
-  return extent.count;
 }
 
-function putNow(writing: Writing, request: PutRequest): PutResponse {
-  const { key, ignoreValue, ignoreLease } = request;
-  const before = ignoreValue || ignoreLease || request.prevKv ? find(writing.rows, writing.head, key) : undefined;
-  const value = ignoreValue ? (before?.value ?? NOTHING) : request.value;
-  writing.put(key, value, ignoreLease ? (before?.lease ?? 0n) : request.lease);
-  return { header: revisionHeader(writing.revision), prevKv: request.prevKv ? before : undefined };
+function putNow(writing: Writing, { key, value, lease, ignoreValue, ignoreLease, prevKv }: PutRequest): void {
+  const before = ignoreValue || ignoreLease || prevKv ? stateOf(writing.rows, writing.head, key) : undefined;
+  const previous = before === undefined ? NOTHING : readValue(writing.rows, before);
+  writing.put(key, ignoreValue ? previous : value, ignoreLease ? (before?.lease ?? 0n) : lease);
 }
 
 function checkPut(rows: ReadableRows, now: Readable, request: PutRequest, version: number): void {
@@ -172,7 +95,7 @@ function* choose(rows: ReadableRows, now: Readable, request: TxnRequest): Steps<
   const inner: (Branch | undefined)[] = [];
   for (const { request: op } of ops)
     inner.push(op?.$case === 'requestTxn' ? yield* choose(rows, now, op.value) : undefined);
-  return { succeeded, ops, inner };
+  return { ops, inner };
 }
 
 /** All operations that will be done, in whatever depth. */
@@ -182,8 +105,8 @@ function opsOf({ ops, inner }: Branch): readonly RequestOp[] {
   return all;
 }
 
-function namesRevision({ request }: RequestOp): boolean {
-  return request?.$case === 'requestRange' && request.value.revision > 0n;
+function isReadFirst({ revision }: RangeRequest, version: number): boolean {
+  return version >= PAST_FIRST_VERSION && revision > 0n;
 }
 
 function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, version: number): void {
@@ -200,58 +123,17 @@ function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch, versio
   }
 }
 
-/**
- * The answers to the ranges that name a revision, which the transaction's changes cannot alter. After the changes, each
- * range would read the events of all changed keys, with their values, and no limit has counted those.
- */
-function* readPast(rows: ReadableRows, now: Readable, ops: readonly RequestOp[]): Steps<Past> {
-  const past = new Map<RangeRequest, RangeResponse>();
-  for (const { request } of ops) {
-    if (request?.$case !== 'requestRange' || request.value.revision <= 0n) continue;
-    past.set(request.value, yield* range(rows, now, request.value));
-    yield;
-  }
-  return past;
-}
-
-/** `since`: the work since the last pause, of all levels together; 1 is enough for the next. */
-function* run(
-  rows: ReadableRows,
-  now: Readable,
-  { succeeded, ops, inner }: Branch,
-  writing: Writing | undefined,
-  plan: Plan,
-  since = { read: 0 },
-): Steps<TxnResponse> {
-  const responses: ResponseOp[] = [];
+function* run(writing: Writing, { ops, inner }: Branch, extents: Extents | undefined): Steps<void> {
+  const { rows, version } = writing;
   for (const [at, { request }] of ops.entries()) {
     if (at % PAUSE_OPS === PAUSE_OPS - 1 || rows.isTimeToPause?.() === true) yield;
     const within = inner[at];
-    if (within !== undefined) {
-      const value = yield* run(rows, now, within, writing, plan, since);
-      responses.push({ response: { $case: 'responseTxn', value } });
-    } else if (request?.$case === 'requestRange') {
-      const present = writing?.now ?? now;
-      const early = plan.past?.get(request.value);
-      const value =
-        early === undefined
-          ? yield* plan.read?.(request.value) ?? range(rows, present, request.value)
-          : { ...early, header: revisionHeader(present.revision) };
-      responses.push({ response: { $case: 'responseRange', value } });
-      // Each range may be too short for a pause of its own.
-      since.read += value.kvs.reduce((sum, kv) => sum + kv.value.length / PAUSE_BYTES, Number(value.count) / PAGE);
-      if (since.read < 1) continue;
-      since.read = 0;
-      yield;
-    } else if (request?.$case === 'requestPut' && writing !== undefined)
-      responses.push({ response: { $case: 'responsePut', value: putNow(writing, request.value) } });
-    else if (request?.$case === 'requestDeleteRange' && writing !== undefined)
-      responses.push({
-        response: { $case: 'responseDeleteRange', value: yield* deleteRange(writing, request.value, plan.extents) },
-      });
+    if (within !== undefined) yield* run(writing, within, extents);
+    else if (request?.$case === 'requestPut') putNow(writing, request.value);
+    else if (request?.$case === 'requestDeleteRange') yield* deleteRange(writing, request.value, extents);
+    else if (request?.$case === 'requestRange' && !isReadFirst(request.value, version))
+      yield* range(rows, writing.now, request.value);
   }
-  // Only the outermost answer says the revision.
-  return { header: revisionHeader(0), succeeded, responses };
 }
 
 /** Whether every key of the range is as wanted. One that is absent compares as 0; its value never compares. */
@@ -259,14 +141,14 @@ function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolea
   const { target } = compare;
   const found: Found[] = [];
   yield* eachKey(rows, now, boundsOf(compare.key, compare.rangeEnd), now.revision, (each) => {
-    rows.hold?.(each.key.length);
+    rows.hold?.();
     found.push(each);
   });
   if (found.length === 0) return target !== Target.VALUE && isAsWanted(compare, ABSENT, NOTHING);
   let bytes = 0;
   for (const each of found) {
     if (target === Target.VALUE) rows.expectValue?.(each.state.size);
-    const value = target === Target.VALUE ? withValue(rows, each).value : NOTHING;
+    const value = target === Target.VALUE ? readValue(rows, each.state) : NOTHING;
     if (!isAsWanted(compare, each.state, value)) return false;
     bytes += value.length;
     if (bytes < PAUSE_BYTES) continue;

@@ -6,17 +6,17 @@ import { ByteReader, ByteWriter } from '../../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
 import { Refusal } from '../errors.ts';
+import type { Steps } from '../steps.ts';
 import { eachRow } from './reading.ts';
 import { KIND, rowKeys } from './rows.ts';
-import type { Steps } from '../steps.ts';
 
-export interface Usage {
+interface Usage {
   leases: number;
   /** Bytes of users and roles, by `sizeOfRights`. */
   rights: number;
 }
 
-export const USAGE_MAX: Readonly<Usage> = { leases: 1_000_000, rights: 8 * 1024 * 1024 };
+const USAGE_MAX: Readonly<Usage> = { leases: 1_000_000, rights: 8 * 1024 * 1024 };
 
 /**
  * What a user or role counts beyond its bytes, and each of its roles or permissions: short ones take time and memory,

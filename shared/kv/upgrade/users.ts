@@ -14,13 +14,13 @@ import type {
   AuthUserGrantRoleRequest,
   AuthUserRevokeRoleRequest,
 } from '../../wire/gen-store/etcd/rpc.ts';
+import { isOpen } from '../bounds.ts';
 import { Refusal } from '../errors.ts';
+import type { Steps } from '../steps.ts';
 import { requireStorable } from './long-keys.ts';
-import { eachRow, isOpen } from './reading.ts';
-import type { AnswerRows } from './reading.ts';
+import { eachRow } from './reading.ts';
 import { readRights, ROOT, roleOf, userOf, writeRights } from './rights.ts';
 import { KIND, NAME_BYTES_MAX, rowKeys } from './rows.ts';
-import type { Steps } from '../steps.ts';
 import { count, sizeOfRights } from './usage.ts';
 
 /** Permissions of a role, and roles of a user. Each change writes all of them. */
@@ -123,12 +123,9 @@ function usersOf(rows: ReadableRows): User[] {
 }
 
 /** In the order of their bytes. No row is decoded: the roles of one store may take 30 MB of the heap. */
-export function* namesOf(rows: AnswerRows, kind: 'user' | 'role'): Steps<string[]> {
+export function* namesOf(rows: ReadableRows, kind: 'user' | 'role'): Steps<string[]> {
   const names: string[] = [];
-  yield* eachRow(rows, rowKeys.all(KIND[kind]), ({ key }) => {
-    rows.hold?.(key.length);
-    names.push(decodeText(key.subarray(1)));
-  });
+  yield* eachRow(rows, rowKeys.all(KIND[kind]), ({ key }) => names.push(decodeText(key.subarray(1))));
   return names;
 }
 

@@ -1,8 +1,7 @@
 /**
  * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is
  * counted, whatever their kind, and one that needs more than its command has for it is put off before it changes
- * anything. The learner that gathered it sends it again, in a command for costly requests
- * (`services/learner/etcd/batcher.ts`).
+ * anything. The learner that had gathered it then sent it again, in a command for costly requests.
  *
  * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the
  * version of commands.
@@ -30,12 +29,9 @@ const ALLOWANCE = 40;
  */
 const RENEWAL_ALLOWANCE = 240;
 
-export function opsIn({ request }: Pick<Request, 'request'>): number {
-  return request?.$case === 'txn' ? countOps(request.value) : 1;
-}
-
-function allowanceOf(request: Request): number {
-  return request.request?.$case === 'leaseKeepAlive' ? RENEWAL_ALLOWANCE : ALLOWANCE * (1 + opsIn(request));
+function allowanceOf({ request }: Request): number {
+  if (request?.$case === 'leaseKeepAlive') return RENEWAL_ALLOWANCE;
+  return ALLOWANCE * (1 + (request?.$case === 'txn' ? countOps(request.value) : 1));
 }
 
 /** The work of one caller. */

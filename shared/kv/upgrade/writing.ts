@@ -3,19 +3,19 @@
  * the first change.
  */
 import type { WritableRows } from '../../machine/state-machine.ts';
-import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
+import type { Bounds } from '../bounds.ts';
+import { NOWHERE } from '../events.ts';
+import type { KeyState, Place } from '../events.ts';
+import { PAGE } from '../steps.ts';
+import type { Steps } from '../steps.ts';
 import type { Head, Unsettled } from './head.ts';
 import { ATOMIC_VERSION, markOver } from './marks.ts';
 import type { Extent } from './marks.ts';
-import { eachKey, newestOf, stateOf, withValues } from './reading.ts';
+import { eachKey, newestOf, stateOf, readValues } from './reading.ts';
 import type { Found, Newest, Readable } from './reading.ts';
 import { PRESENT, rowKeys, writeEvent, writeKey, writeMark } from './rows.ts';
-import type { Bounds, KeyState, Place } from './rows.ts';
-import { PAGE } from '../steps.ts';
-import type { Steps } from '../steps.ts';
 
 const NOTHING = new Uint8Array(0);
-const NOWHERE: Place = { revision: 0, sub: 0 };
 
 export class Writing {
   readonly rows: WritableRows;
@@ -37,8 +37,8 @@ export class Writing {
 
   /** What can be read now, these changes included. */
   get now(): Readable {
-    const { compacted, swept, deletedAt, markedAt, marks } = this.head;
-    return { revision: this.revision, compacted, swept, deletedAt, markedAt, marks };
+    const { compacted, swept, deletedAt, marks } = this.head;
+    return { revision: this.revision, compacted, swept, deletedAt, marks };
   }
 
   put(key: Uint8Array, value: Uint8Array, lease: bigint): void {
@@ -61,13 +61,12 @@ export class Writing {
     if (lease !== 0n) this.rows.set(rowKeys.attached(lease, key), PRESENT);
   }
 
-  /** Deletes the keys of a range, and returns their number. `taken` gets them with their values first. */
-  *deleteRange(bounds: Bounds, taken?: KeyValue[]): Steps<number> {
+  /** Deletes the keys of a range. If the client has asked for their values, those are read first, which counts as work. */
+  *deleteRange(bounds: Bounds, readsValues: boolean): Steps<void> {
     const found: Found[] = [];
     yield* eachKey(this.rows, this.head, bounds, this.revision, (each) => found.push(each));
-    if (taken !== undefined) for (const each of yield* withValues(this.rows, found)) taken.push(each);
+    if (readsValues) yield* readValues(this.rows, found);
     yield* this.#deleteAll(found);
-    return found.length;
   }
 
   /** Deletes those of the keys that are there. */
