@@ -30,6 +30,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { Request as WireRequest } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 
 export const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -137,6 +138,15 @@ export interface Answered extends Omit<Result, 'revision'> {
     | undefined;
 }
 
+/** A request with the default values of all fields that `value` leaves out. */
+export function requestOf($case: Change['$case'], value: unknown = {}, as: Omit<Request, 'request'> = {}): Request {
+  const codec = { put: PutRequest, deleteRange: DeleteRangeRequest, txn: TxnRequest }[$case as string];
+  const request = codec
+    ? { $case, value: (codec.fromPartial as (partial: unknown) => unknown)(value) }
+    : WireRequest.fromPartial({ request: { $case, value } } as never).request;
+  return { ...as, request: request as Change };
+}
+
 export function commandOf({ requests = [], ...head }: TestCommand): Uint8Array {
   return encodeCommand(head, requests.map(encodeRequest));
 }
@@ -149,6 +159,11 @@ export class TestStore {
 
   get head(): Head {
     return this.state.head;
+  }
+
+  /** Bytes of all keys and values, old ones included. */
+  get bytes(): number {
+    return this.state.live.events.bytes;
   }
 
   /** Applies an encoded command step by step, so that a test can look at the store in its pauses. */
@@ -166,6 +181,11 @@ export class TestStore {
       const response = responseTo(command.requests![at]!.request, result, reader);
       return { ...result, error: '', revision: BigInt(result.revision), response };
     });
+  }
+
+  /** Applies a command, and returns how often it paused. */
+  countPauses(command: TestCommand): number {
+    return [...this.steps(commandOf(command))].length;
   }
 
   /** Throws the reason of a refusal. */

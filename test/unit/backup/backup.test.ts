@@ -19,7 +19,6 @@ import { withStoreAt } from '../../../shared/backup/store-at.ts';
 import { openTarget } from '../../../shared/backup/target.ts';
 import type { Target } from '../../../shared/backup/target.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { readHead } from '../../../shared/kv/head.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { readReplica } from '../../../shared/replica/lmdb/open.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
@@ -101,7 +100,7 @@ describe('points', () => {
     const grant = (ID: bigint) => ({ request: { $case: 'leaseGrant', value: { ID, TTL: 2n } } }) as const;
     cluster.command({ requests: [grant(1n), grant(2n), putOf('one', 1n), putOf('two', 2n)] });
     while (cluster.revision === 4)
-      cluster.command({ clock: BigInt(cluster.store.view(STORE, readHead).clock), elapsedMs: 1_000n });
+      cluster.command({ clock: BigInt(cluster.store.store(STORE)!.head.clock), elapsedMs: 1_000n });
     await cluster.rounds(follower);
     expect([cluster.revision, await keysAt({ revision: 5 }), await keysAt({ revision: 6 })]).toEqual([6, 'a two', 'a']);
   });
@@ -151,7 +150,7 @@ describe('points', () => {
     const into = join(root, 'new');
     expect(await backup('restore', '--revision', '2', '--into', into)).toMatchObject({ code: 0 });
     const restored = await readReplica(join(into, 'learner-1'));
-    const { revision } = restored.view(STORE, readHead);
+    const revision = restored.storeRevision(STORE);
     await restored.close();
     expect(revision).toBeGreaterThan(far + 1);
   });

@@ -1,10 +1,10 @@
 /** Goal: leases that are over and events that were compacted do not wait for a timer, and otherwise the log stays quiet. Method: one learner, on a clock that the test moves. */
 import { expect, test } from '@jest/globals';
 import { isSwept } from '../../../shared/kv/compaction.ts';
-import { nextDue } from '../../../shared/kv/leases.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { StoreLog } from '../../support/store-log.ts';
+import { requestOf, TestStore, utf8 } from '../../support/store.ts';
 
 /** Grants leases of a second. Returns when the last has ended, in milliseconds, and how many commands that took. */
 async function untilEnded(leases: number): Promise<{ ms: number; commands: number }> {
@@ -15,7 +15,7 @@ async function untilEnded(leases: number): Promise<{ ms: number; commands: numbe
   const grants = Array.from({ length: leases }, (_, at) => ({ ID: BigInt(at + 1), TTL: 1n }));
   await Promise.all(grants.map((value) => node.submit({ request: { $case: 'leaseGrant', value } })));
   const before = log.entries.length;
-  while (node.view(nextDue) !== undefined) {
+  while (node.state.live.leases.nextDeadline < Infinity) {
     clock.advance(100);
     for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate);
   }
@@ -23,10 +23,10 @@ async function untilEnded(leases: number): Promise<{ ms: number; commands: numbe
   return { ms: clock.now(), commands: log.entries.length - before };
 }
 
-test('more leases than one command ends are gone as soon as a single one is', async () => {
-  const [one, many] = [await untilEnded(1), await untilEnded(2_500)];
+test('20,000 leases end as soon as a single one, and with no more commands', async () => {
+  const [one, many] = [await untilEnded(1), await untilEnded(20_000)];
   expect(many.ms).toBe(one.ms);
-  expect(many.commands).toBe(one.commands + 2);
+  expect(many.commands).toBe(one.commands);
 }, 30_000);
 
 test('control: a lease that is not over yet causes few commands', async () => {
@@ -35,8 +35,8 @@ test('control: a lease that is not over yet causes few commands', async () => {
   expect(commands).toBeLessThan(10);
 });
 
-/** Compacts 5,500 revisions up to `first`, and lets one tick pass. `second`: another compaction comes during the first sweep. Returns the number of commands. */
-async function commandsInOneTick(first: bigint, second?: bigint): Promise<number> {
+/** Compacts 5,500 revisions up to `first`, and lets one tick pass. Returns the number of commands. */
+async function commandsInOneTick(first: bigint): Promise<number> {
   const clock = new ManualClock();
   const log = new StoreLog(clock);
   const { node } = await log.join(1);
@@ -48,22 +48,23 @@ async function commandsInOneTick(first: bigint, second?: bigint): Promise<number
   await compact(first);
   const before = log.entries.length;
   clock.advance(100);
-  if (second !== undefined) await compact(second);
   for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
   node.stop();
   expect(isSwept(node.head)).toBe(true);
   return log.entries.length - before;
 }
 
-test('one sweep follows the other without waiting for a tick, a thousand events at a time', async () => {
-  expect(await commandsInOneTick(5_500n)).toBe(6);
+test('one sweep follows the other without waiting for a tick, two thousand events at a time', async () => {
+  expect(await commandsInOneTick(5_500n)).toBe(3);
 });
 
-test('sweeps grow when a compaction leaves more to sweep than the one before', async () => {
-  // The compaction, and sweeps of 1,000, 2,000, 2,000 and the rest.
-  expect(await commandsInOneTick(2_500n, 5_500n)).toBe(5);
-});
-
-test('control: they stay small while they gain on the compactions', async () => {
-  expect(await commandsInOneTick(5_499n, 5_500n)).toBe(7);
+test('20,000 leases with keys end in one command, each at a revision of its own, and with pauses', () => {
+  const store = new TestStore();
+  const ids = Array.from({ length: 20_000 }, (_, at) => BigInt(at + 1));
+  store.apply({ elapsedMs: 1n, requests: ids.map((ID) => requestOf('leaseGrant', { ID, TTL: 1n })) });
+  store.apply({ requests: ids.map((lease) => requestOf('put', { key: utf8(`k${lease}`), lease })) });
+  store.advance(999);
+  expect(store.head.revision).toBe(20_001);
+  expect(store.countPauses({ clock: 1_000n, elapsedMs: 1n })).toBeGreaterThan(40);
+  expect([store.head.revision, store.all(), [...store.state.live.leases.all()]]).toEqual([40_001, [], []]);
 });

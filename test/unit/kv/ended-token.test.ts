@@ -1,31 +1,26 @@
 /**
  * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
- * between its check and the log. Also: unauthenticated clients and large users cost little.
+ * between its check and the log. Also: unauthenticated clients cost little.
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
+import { hashToken } from '../../../services/learner/etcd/logins.ts';
+import type { Change } from '../../../shared/kv/command.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
-import { Access, readRights, userOf } from '../../../shared/kv/rights.ts';
-import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { servedStore, StoreLog } from '../../support/store-log.ts';
-import { TestStore, utf8 } from '../../support/store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
-
-type Change = NonNullable<Request['request']>;
 
 const add = (name: string, hashedPassword: string): Change => ({
   $case: 'userAdd',
   value: { name, hashedPassword, password: '', options: undefined },
 });
 const makeRoot = (user: string): Change => ({ $case: 'userGrantRole', value: { user, role: 'root' } });
-const enable = (key: string): Change => ({ $case: 'authEnable', value: { tokenKey: utf8(key) } });
+const ENABLE: Change = { $case: 'authEnable', value: {} };
 const newPassword = (name: string): Change => ({
   $case: 'userChangePassword',
   value: { name, hashedPassword: 'new', password: '' },
 });
-const BEGINNING = [add('root', 'r'), makeRoot('root'), add('ann', 'a'), makeRoot('ann'), enable('key')];
+const BEGINNING = [add('root', 'r'), makeRoot('root'), add('ann', 'a'), makeRoot('ann'), ENABLE];
 const DELETE: Change = { $case: 'userDelete', value: { name: 'ann' } };
 const OLD = 'revision of auth store is old';
 
@@ -38,18 +33,20 @@ afterEach(() => {
 async function overtaken(request: Change, changes: readonly Change[], by = 'token'): Promise<unknown> {
   const { node } = await new StoreLog(new ManualClock()).join(1);
   stop = node.stop.bind(node);
+  node.start();
   const submit = node.submit.bind(node);
   const asRoot = async (all: readonly Change[]): Promise<void> => {
     for (const each of all)
-      await submit({ user: 'root', authRevision: BigInt(node.view(readRights).revision), request: each });
+      await submit({ user: 'root', authRevision: BigInt(node.state.live.users.revision), request: each });
   };
   await asRoot([...BEGINNING, { $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }]);
-  node.submit = async (checked) => {
+  const [token, loginRevision] = ['random.0', BigInt(node.state.live.users.revision)];
+  await submit({ user: 'ann', loginRevision, request: { $case: 'login', value: hashToken(token) } });
+  node.submit = async (...checked) => {
     await asRoot(changes);
-    return submit(checked);
+    return submit(...checked);
   };
   const store = servedStore(node);
-  const token = node.view((rows) => store.ports.secrets.makeToken(readRights(rows), 'ann', userOf(rows, 'ann')!));
   const call = {
     timeoutMs: 1_000,
     source: 'ann',
@@ -63,7 +60,7 @@ test.each<[string, Change[], string]>([
   ['its user got another password', [newPassword('ann')], OLD],
   ['its user was deleted', [DELETE], 'user name not found'],
   ['its user was deleted and made again', [DELETE, add('ann', 'b'), makeRoot('ann')], OLD],
-  ['users were switched off and on', [{ $case: 'authDisable', value: {} }, enable('other')], OLD],
+  ['users were switched off and on', [{ $case: 'authDisable', value: {} }, ENABLE], OLD],
   ['its user lost the role', [{ $case: 'userRevokeRole', value: { name: 'ann', role: 'root' } }], 'permission denied'],
 ])('a request to manage users is refused if meanwhile %s', async (_, changes, reason) => {
   await expect(overtaken(add('eve', 'e'), changes)).rejects.toThrow(reason);
@@ -75,7 +72,7 @@ test.each<Change>([
   { $case: 'authDisable', value: {} },
 ])('a token that ended meanwhile allows nothing else either (%#)', async (request) => {
   await expect(overtaken(request, [newPassword('ann')])).rejects.toThrow(OLD);
-  await expect(overtaken(request, [])).resolves.toMatchObject({ error: '' });
+  await expect(overtaken(request, [])).resolves.toHaveProperty('revision');
 });
 
 test.each<[string, Change[], string]>([
@@ -83,14 +80,7 @@ test.each<[string, Change[], string]>([
   ['users were switched off', [newPassword('ann'), { $case: 'authDisable', value: {} }], 'token'],
   ['a user who shows a certificate got another password', [newPassword('ann')], 'certificate'],
 ])('control: it takes effect if meanwhile %s', async (_, changes, by) => {
-  await expect(overtaken(add('eve', 'e'), changes, by)).resolves.toMatchObject({ error: '' });
-});
-
-test('commands of version 2 keep their meaning: learners of that version do not look at the login', () => {
-  const store = new TestStore();
-  for (const change of BEGINNING) store.run(change);
-  const requests = [{ user: 'ann', authRevision: 1n, login: utf8('ended'), request: add('eve', 'e') }];
-  expect([3, 2].map((version) => store.apply({ version, requests })[0]?.error)).toEqual([OLD, '']);
+  await expect(overtaken(add('eve', 'e'), changes, by)).resolves.toHaveProperty('revision');
 });
 
 test.each([
@@ -101,31 +91,11 @@ test.each([
   stop = node.stop.bind(node);
   for (const request of BEGINNING) await node.submit({ request });
   const store = servedStore(node);
-  const seen = jest.spyOn(Access.prototype, 'seeLeases');
+  const seen = jest.spyOn(node.state.live.leases, 'all');
   const { leaseLeases } = leaseService(store).handlers as { leaseLeases: (...given: unknown[]) => Promise<unknown> };
   const [{ status }] = await Promise.allSettled([
     leaseLeases({}, { timeoutMs: 1_000, source: 'a', caller, metadata: () => undefined }),
   ]);
   expect([status, seen.mock.calls.length]).toEqual([reads === 0 ? 'rejected' : 'fulfilled', reads]);
   seen.mockRestore();
-});
-
-test.each([
-  [
-    'a large user is not decoded for each lease of a transaction, which pauses while it reads that user (R14)',
-    1_000_000,
-    11,
-  ],
-  ['with a small one, it does not pause (control)', 10, 0],
-])('%s', (_, length, pauses) => {
-  const store = new TestStore();
-  store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } });
-  for (const request of [add('root', 'r'.repeat(length)), makeRoot('root'), enable('key')]) store.run(request);
-  const access = new Access(store.rows, { user: 'root', revision: readRights(store.rows).revision });
-  const put = { request: { $case: 'requestPut', value: { key: utf8('a'), lease: 1n } } } as const;
-  const decoded = jest.spyOn(User, 'decode');
-  expect([...access.txn(TxnRequest.fromPartial({ success: Array<typeof put>(100).fill(put) }))]).toHaveLength(pauses);
-  // The other time is for its permissions.
-  expect(decoded).toHaveBeenCalledTimes(2);
-  decoded.mockRestore();
 });

@@ -1,15 +1,11 @@
 /**
- * Goal: a state is installed whole or not at all, whatever steps come twice or late, and the store then works as any other. Method: the state
- * machine over rows in memory.
+ * Goal: a state is installed whole or not at all, whatever steps come twice or late, and the store then works as any other. Method: its
+ * commands over rows in memory.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import { bankOf, liveRows } from '../../../shared/kv/banks.ts';
-import { isSwept } from '../../../shared/kv/compaction.ts';
-import { firstRevisionAfter, SKIPPED_REVISIONS } from '../../../shared/kv/first-revision.ts';
-import { revisionOfTime } from '../../../shared/kv/head.ts';
-import { membersOf } from '../../../shared/kv/members.ts';
-import { KIND, rowKeys } from '../../../shared/kv/rows.ts';
+import { firstRevisionAfter, revisionOfTime, SKIPPED_REVISIONS } from '../../../shared/kv/first-revision.ts';
+import { COMMON, generationIn, KIND } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { Event, Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -26,17 +22,15 @@ beforeEach(() => {
 });
 
 function step(id: bigint, given: InstallRequest['step']): InstallResponse {
-  const value = { request: { id, step: given }, unixMs: BigInt(now), tokenKey: utf8('key') };
-  return store.run({ $case: 'install', value }).response?.value as InstallResponse;
+  // Each step of an install may reach a learner that has just started.
+  store.restart();
+  const requests = [{ request: { $case: 'install', value: { id, step: given } } as const }];
+  const { error, install: answer } = store.apply({ requests, unixMs: BigInt(now) })[0]!;
+  if (answer === undefined) throw new Error(error);
+  return answer;
 }
 
-function begin(): bigint {
-  for (;;) {
-    const { id } = step(0n, { $case: 'begin', value: { replace: true } });
-    if (id !== 0n) return id;
-  }
-}
-
+const begin = (): bigint => step(0n, { $case: 'begin', value: { replace: true } }).id;
 const part = (id: bigint, index: number, records: readonly Recorded[], changes: Event[] = []): InstallResponse =>
   step(id, { $case: 'part', value: { index, records: records.map((record) => ({ record })), changes } });
 const publish = (id: bigint, parts = 1, origin = { revision: 5n, auth: false }): InstallResponse =>
@@ -56,19 +50,18 @@ function install(records: readonly Recorded[]): InstallResponse {
   return publish(id);
 }
 
-/** Sweeps, and returns how many rows the idle bank has left. */
-function idleAfterSweeping(): number {
-  while (!isSwept(store.head)) store.run({ $case: 'sweep', value: { events: 1_000 } });
-  return [...store.rows.range(new Uint8Array(0))].filter((row) => bankOf(row.key).isUpper === !store.head.isUpper)
-    .length;
+/** Sweeps, and returns how many rows are left of the generations that clients do not see. */
+function leftAfterSweeping(): number {
+  store.sweepAll();
+  const generations = [...store.rows.saved.range(new Uint8Array(0))].map((row) => generationIn(row.key));
+  return generations.filter((each) => each !== COMMON && each !== store.head.generation).length;
 }
 
-test('a large deletion that is not settled takes no key of the state that follows it', () => {
-  store = new TestStore({ markAbove: 0 });
+test('a deletion takes no key of the state that follows it', () => {
   for (const name of ['a', 'a', 'a', 'a', 'a', 'b']) store.put(name, 'old');
   store.delete('a', 'c');
   install([key('a')]);
-  expect([store.all(), idleAfterSweeping(), store.all()]).toEqual([['a=v'], 0, ['a=v']]);
+  expect([store.all(), leftAfterSweeping(), store.all()]).toEqual([['a=v'], 0, ['a=v']]);
 });
 
 test('each state takes the place of all keys and leases before it, is written on, and leaves no row behind', () => {
@@ -85,18 +78,18 @@ test('each state takes the place of all keys and leases before it, is written on
     store.put('a', 'new');
     store.delete('many/', 'many0');
     expect(store.all(Number(revision))).toHaveLength(3_002);
-    store.run({ $case: 'compaction', value: { revision: BigInt(store.head.revision), physical: false } });
-    if (round !== 1) expect(idleAfterSweeping()).toBe(0);
+    store.compact(store.head.revision);
+    if (round !== 1) expect(leftAfterSweeping()).toBe(0);
     expect(store.range('\0', '\0').kvs).toMatchObject([
       { createRevision: 2n, modRevision: revision + 1n, version: 4n },
       { createRevision: 2n, modRevision: 5n, version: 3n },
     ]);
   }
   store.put('b', 'w');
-  store.run({ $case: 'compaction', value: { revision: BigInt(store.head.revision), physical: false } });
-  idleAfterSweeping();
-  expect(store.head.bytes).toBe('anewbw'.length);
-  expect(membersOf(liveRows(store.rows))).toHaveLength(1);
+  store.compact(store.head.revision);
+  leftAfterSweeping();
+  expect(store.bytes).toBe('anewbw'.length);
+  expect(store.state.members.all).toHaveLength(1);
 });
 
 test('a lease begins its time when the state is published, however long that took', () => {
@@ -124,9 +117,8 @@ test('changes take the place of staged keys, and leave no row or byte of them be
   part(id, 2, [LEASE]);
   publish(id, 3);
   expect(store.range('\0', '\0').kvs).toMatchObject([{ modRevision: 6n, version: 4n, lease: 7n }, { lease: 0n }]);
-  expect([store.all(), store.head.bytes]).toEqual([['a=new', 'b=v'], 'anewbv'.length]);
-  const rowsOf = (kind: number): number => [...liveRows(store.rows).range(...rowKeys.all(kind))].length;
-  expect([KIND.event, KIND.attached, KIND.trie].map(rowsOf)).toEqual([2, 1, 0]);
+  expect([store.all(), store.bytes]).toEqual([['a=new', 'b=v'], 'anewbv'.length]);
+  expect([store.rows.count(KIND.event), store.state.live.leases.keysOf(7n)]).toEqual([2, ['a']]);
   store.run({ $case: 'leaseRevoke', value: { ID: 7n } });
   expect(store.all()).toEqual(['b=v']);
 });
@@ -135,7 +127,7 @@ test.each([6n, 8n, -1n])('a changed key whose lease %d never comes is not publis
   const id = begin();
   part(id, 0, [LEASE], [put('a', { lease: 7n }), put('b', { lease })]);
   expect(() => publish(id)).toThrow('a key without its lease');
-  expect([store.all(), idleAfterSweeping()]).toEqual([[], 0]);
+  expect([store.all(), leftAfterSweeping()]).toEqual([[], 0]);
 });
 
 test('no step that arrives again undoes a later write', () => {
@@ -176,7 +168,7 @@ test.each<[string, (id: bigint) => unknown]>([
   part(id, 0, [key('a')]);
   expect(() => wrong(id)).toThrow(why);
   expect(() => publish(id)).toThrow('this install has ended');
-  expect([store.all(), store.head.revision, idleAfterSweeping()]).toEqual([['old=x'], 2, 0]);
+  expect([store.all(), store.head.revision, leftAfterSweeping()]).toEqual([['old=x'], 2, 0]);
 });
 
 describe('the first revision', () => {

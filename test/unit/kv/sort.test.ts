@@ -1,6 +1,7 @@
 /** Goal: sorting by value lets others have their turn, and gives the order of a plain sort. Method: the steps of a Range are counted. */
 import { expect, test } from '@jest/globals';
-import { range } from '../../../shared/kv/range.ts';
+import { Answer } from '../../../shared/kv/answer.ts';
+import { Reader } from '../../../shared/kv/reader.ts';
 import {
   RangeRequest,
   RangeRequest_SortOrder as Order,
@@ -8,7 +9,7 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
 
-/** Values in mixed order, many of them equal, after a common beginning of so many bytes. */
+/** Values in mixed order, many of them equal, after a common beginning of `common` bytes. */
 function filled(count: number, common: number): { store: TestStore; pairs: { key: string; value: string }[] } {
   const store = new TestStore();
   const pairs = Array.from({ length: count }, (_, at) => ({
@@ -22,7 +23,7 @@ function filled(count: number, common: number): { store: TestStore; pairs: { key
 function pauses(store: TestStore, limit: bigint): number {
   const sorting = { sortTarget: Target.VALUE, sortOrder: Order.ASCEND, keysOnly: true, limit };
   const request = RangeRequest.fromPartial({ key: utf8('k'), rangeEnd: utf8('l'), ...sorting });
-  return [...range(store.rows, store.head, request)].length;
+  return [...new Answer().range(Reader.at(store.state), request)].length;
 }
 
 test('a sort of long values pauses while it compares, and has less to do for a small limit', () => {

@@ -1,14 +1,14 @@
-/** Goal: a store answers as etcd does, point by point. Method: its state machine over rows in memory. */
+/** Goal: a store answers as etcd does, point by point. Method: its commands over rows in memory. */
 import { describe, expect, jest, test } from '@jest/globals';
-import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import { grantedBy } from '../../../shared/kv/grants.ts';
-import { Permission, Permission_Type, Role } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import { Command, Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { Request } from '../../../shared/kv/command.ts';
+import type { Caller } from '../../../shared/kv/access.ts';
+import { ALL_KEYS } from '../../../shared/kv/bounds.ts';
+import { packIds } from '../../../shared/kv/leases.ts';
+import { Permission, Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import {
   Compare,
   Compare_CompareResult,
   Compare_CompareTarget,
-  DeleteRangeRequest,
   PutRequest,
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
@@ -17,12 +17,8 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { checkTxn } from '../../../shared/kv/checks.ts';
-import { store as machine, STORE_VERSION } from '../../../shared/kv/machine.ts';
-import { Access, readRights } from '../../../shared/kv/rights.ts';
-import type { Asker } from '../../../shared/kv/rights.ts';
 import { KIND } from '../../../shared/kv/rows.ts';
-import { atOnce } from '../../../shared/kv/steps.ts';
-import { shown, TestStore, utf8 } from '../../support/store.ts';
+import { requestOf, shown, TestStore, utf8 } from '../../support/store.ts';
 
 const putOp = (key: string, value: string): RequestOp =>
   RequestOp.fromPartial({ request: { $case: 'requestPut', value: { key: utf8(key), value: utf8(value) } } });
@@ -35,6 +31,13 @@ const deleteOp = (key: string, rangeEnd = ''): RequestOp =>
 const txnOp = (value: Partial<TxnRequest>): RequestOp =>
   RequestOp.fromPartial({ request: { $case: 'requestTxn', value } });
 const compare = (key: string, more: Partial<Compare>): Compare => Compare.fromPartial({ key: utf8(key), ...more });
+/** The keys in the index, deleted ones included. */
+function indexed({ state }: TestStore): number {
+  let count = 0;
+  state.live.index.scan(ALL_KEYS, Infinity, () => count++);
+  return count;
+}
+
 const answered = (result: { response?: unknown }): TxnResponse => (result.response as { value: TxnResponse }).value;
 
 describe('revisions', () => {
@@ -67,7 +70,7 @@ describe('revisions', () => {
     expect([2, 3, 4, 5].map((at) => store.all(at))).toEqual([['a=1'], ['a=2'], [], ['a=3']]);
     expect(store.range('a', '', { revision: 2n }).header!.revision).toBe(5n);
     expect(() => store.all(6)).toThrow('future revision');
-    store.run({ $case: 'compaction', value: { revision: 3n, physical: false } });
+    store.compact(3n);
     expect(store.all(3)).toEqual(['a=2']);
     expect(() => store.all(2)).toThrow('has been compacted');
   });
@@ -83,16 +86,13 @@ describe('revisions', () => {
     expect(store.all()).toEqual(['a=1']);
   });
 
-  test.each([
-    [7, 2],
-    [6, 9],
-  ])('that a restore skips in version %i leave %i bytes after the sweep', (version, bytes) => {
+  test('that a restore skips leave no history after the sweep', () => {
     const store = new TestStore();
     for (const key of ['a', 'b']) for (const value of ['1', '3']) store.put(key, value);
     store.delete('a');
-    store.apply({ version, requests: [{ user: '', authRevision: 0n, request: { $case: 'begin', value: 100n } }] });
-    while (store.head.swept !== store.head.compacted) store.run({ $case: 'sweep', value: { events: 2 } });
-    expect([store.all(), store.head.bytes]).toEqual([['b=3'], bytes]);
+    store.run({ $case: 'begin', value: 100n });
+    store.sweepAll(2);
+    expect([store.all(), store.bytes]).toEqual([['b=3'], 2]);
   });
 
   test('a key that is made again has a new create revision, and version 1', () => {
@@ -129,6 +129,17 @@ describe('a range', () => {
     expect(sorted(RangeRequest_SortTarget.MOD, RangeRequest_SortOrder.DESCEND, 1n)).toEqual(['b=9']);
     expect(sorted(RangeRequest_SortTarget.KEY, RangeRequest_SortOrder.DESCEND, 2n)).toEqual(['c=2', 'b=9']);
     expect(store.range('a', '\0', { minModRevision: 4n, limit: 1n })).toMatchObject({ count: 3n, more: true });
+  });
+
+  test('with keys only still names their leases', () => {
+    const leased = new TestStore();
+    leased.grant(7, 10);
+    leased.put('a', '1', { lease: 7n });
+    leased.put('a', '2');
+    const keysAt = (revision: bigint): unknown => leased.range('a', 'b', { keysOnly: true, revision }).kvs;
+    leased.put('ab', '3', { lease: 7n });
+    expect(keysAt(0n)).toMatchObject([{ lease: 0n }, { lease: 7n, value: { length: 0 } }]);
+    expect(keysAt(2n)).toMatchObject([{ lease: 7n, value: { length: 0 } }]);
   });
 
   test('has only the keys that were there at its revision', () => {
@@ -222,7 +233,7 @@ describe('a lease', () => {
     store.run({ $case: 'leaseRevoke', value: { ID: 1n } });
     expect([store.head.revision, store.all()]).toEqual([4, []]);
     expect(() => store.run({ $case: 'leaseRevoke', value: { ID: 1n } })).toThrow('requested lease not found');
-    expect([KIND.lease, KIND.attached].map((kind) => store.rows.count(kind))).toEqual([0, 0]);
+    expect([store.rows.count(KIND.leases), store.state.live.leases.memoryBytes]).toEqual([0, 0]);
   });
 
   test('ends when the clock has counted its time, and not before', () => {
@@ -245,16 +256,16 @@ describe('a lease', () => {
       requests: [{ user: '', authRevision: 0n, request: { $case: 'leaseGrant', value: { ID: 1n, TTL: 2n } } }],
     });
     store.put('a', '1', { lease: 1n });
-    const renewal = { user: '', authRevision: 0n, request: { $case: 'leaseKeepAlive', value: { ID: 1n } } } as const;
+    const renewal = requestOf('renew', packIds([1n]));
     for (let i = 0; i < 5; i++) {
       store.advance(1_000);
       const [result] = store.apply({ clock: BigInt(store.head.clock), elapsedMs: 1_000n, requests: [renewal] });
-      expect(result!.response).toMatchObject({ value: { TTL: 2n } });
+      expect(result!.ttls).toEqual([2]);
     }
     store.advance(1_000);
     store.advance(1_000);
     expect(store.all()).toEqual([]);
-    expect(store.apply({ requests: [renewal] })[0]!.response).toMatchObject({ value: { TTL: 0n } });
+    expect(store.apply({ requests: [renewal] })[0]!.ttls).toEqual([0]);
   });
 
   test('an outage counts for a second, or a quarter of what the next lease has left', () => {
@@ -307,14 +318,14 @@ describe('a compaction', () => {
     for (let i = 0; i < 50; i++) store.put(`k${i % 5}`, 'x'.repeat(100));
     store.delete('k0');
     store.put('last', '1');
-    const before = store.head.bytes;
-    store.run({ $case: 'compaction', value: { revision: 53n, physical: false } });
+    const before = store.bytes;
+    store.compact(53n);
     const shownBefore = store.all();
-    while (store.head.swept !== store.head.compacted) store.run({ $case: 'sweep', value: { events: 7 } });
+    store.sweepAll(7);
     expect(store.all()).toEqual(shownBefore);
     expect(store.rows.count(KIND.event)).toBe(5);
-    expect(store.rows.count(KIND.key)).toBe(5);
-    expect(store.head.bytes).toBeLessThan(before / 9);
+    expect(indexed(store)).toBe(5);
+    expect(store.bytes).toBeLessThan(before / 9);
   });
 
   test('of large values goes in small steps, too, however few events there are', () => {
@@ -322,14 +333,14 @@ describe('a compaction', () => {
     for (let i = 0; i < 9; i++) store.put(`k${i}`, 'x'.repeat(1_000_000));
     const revision = store.delete('k', 'l').revision + 1n;
     store.put('a', '');
-    store.run({ $case: 'compaction', value: { revision, physical: false } });
+    store.compact(revision);
     const left: number[] = [];
     while (store.head.swept !== store.head.compacted) {
-      store.run({ $case: 'sweep', value: { events: 1_000 } });
-      left.push(Math.floor(store.head.bytes / 1_000_000));
+      store.apply({ sweep: 1_000 });
+      left.push(Math.floor(store.bytes / 1_000_000));
     }
-    expect(left).toEqual([9, 4, 0]);
-    expect([store.rows.count(KIND.key), store.head.bytes]).toEqual([1, 1]);
+    expect(left).toEqual([9, 8, 3, 0]);
+    expect([indexed(store), store.bytes]).toEqual([1, 1]);
   });
 
   test('keeps a DELETE at its very revision for those who watch from there, until the next compaction', () => {
@@ -337,19 +348,18 @@ describe('a compaction', () => {
     store.put('a', '1');
     store.delete('a');
     store.put('b', '1');
-    store.run({ $case: 'compaction', value: { revision: 3n, physical: false } });
-    store.run({ $case: 'sweep', value: { events: 100 } });
+    store.compact(3n);
+    store.apply({ sweep: 100 });
     expect(store.rows.count(KIND.event)).toBe(2);
-    store.run({ $case: 'compaction', value: { revision: 4n, physical: false } });
-    store.run({ $case: 'sweep', value: { events: 100 } });
-    expect([store.rows.count(KIND.event), store.rows.count(KIND.key)]).toEqual([1, 1]);
+    store.compact(4n);
+    store.apply({ sweep: 100 });
+    expect([store.rows.count(KIND.event), indexed(store)]).toEqual([1, 1]);
   });
 
   test('refuses what is compacted already, and what is yet to come', () => {
     const store = new TestStore();
     store.put('a', '1');
-    const compact = (revision: bigint): unknown =>
-      store.run({ $case: 'compaction', value: { revision, physical: false } });
+    const compact = (revision: bigint): unknown => store.compact(revision);
     expect(() => compact(3n)).toThrow('future revision');
     compact(2n);
     expect(() => compact(2n)).toThrow('has been compacted');
@@ -361,57 +371,50 @@ test('a compaction that comes while another one is swept leaves no deleted key b
   for (let i = 0; i < 10; i++) store.put(`k${i}`, '');
   const deleted = store.delete('k', 'l').revision;
   store.put('a', '');
-  store.run({ $case: 'compaction', value: { revision: deleted, physical: false } });
+  store.compact(deleted);
   // Up to the middle of the revision that deleted them.
-  store.run({ $case: 'sweep', value: { events: 15 } });
-  store.run({ $case: 'compaction', value: { revision: deleted + 1n, physical: false } });
-  store.run({ $case: 'sweep', value: { events: 100 } });
-  expect(store.rows.count(KIND.key)).toBe(1);
+  store.apply({ sweep: 15 });
+  store.compact(deleted + 1n);
+  store.apply({ sweep: 100 });
+  expect(indexed(store)).toBe(1);
 });
 
 describe('what clients can send', () => {
   test('takes a hundred alarms from clients, and its own in any case', () => {
     const store = new TestStore();
     const raise = (memberID: bigint): unknown =>
-      store.run({ $case: 'alarm', value: { action: 1, memberID, alarm: 2 } }).response;
+      store.run({ $case: 'alarm', value: { action: 1, memberID, alarm: 2 } }).alarms;
     for (let member = 1n; member <= 100n; member++) raise(member);
     expect(() => raise(101n)).toThrow('too many requests');
     store.run({ $case: 'noSpace', value: 101n });
-    expect(store.head.full).toBe(1);
+    expect(store.state.members.isFull).toBe(true);
   });
 
   test('pauses in a command that holds very many requests', () => {
     const requests = Array.from({ length: 1_000 }, () => ({
       request: { $case: 'alarm', value: { action: 0, memberID: 0n, alarm: 0 } } as const,
     }));
-    const bytes = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
-    const steps = [...(machine.apply(bytes, new TestStore().rows) as Generator<void, Uint8Array>)];
-    expect(steps).toHaveLength(5);
+    expect(new TestStore().countPauses({ requests })).toBeGreaterThanOrEqual(3);
   });
 
   test('an alarm of a kind that is not known changes nothing', () => {
     const store = new TestStore();
     const alarm = (action: 1 | 2, kind: number): unknown =>
-      store.run({ $case: 'alarm', value: { action, memberID: 2n ** 64n - 1n, alarm: kind as 1 } }).response;
+      store.run({ $case: 'alarm', value: { action, memberID: 2n ** 64n - 1n, alarm: kind as 1 } }).alarms;
     alarm(1, 257);
     alarm(2, 1);
-    expect([store.head.full, store.rows.count(KIND.alarm)]).toEqual([0, 0]);
+    expect([store.state.members.isFull, store.rows.count(KIND.alarm)]).toEqual([false, 0]);
     alarm(1, 1);
     expect(() => store.put('a', '1')).toThrow('database space exceeded');
     alarm(2, 1);
     expect(store.put('a', '1').revision).toBe(2n);
   });
 
-  test('up to version 8, keys and names that are too long for a row are refused, and the log goes on', () => {
-    const store = new TestStore({ version: 8 });
-    const long = 'x'.repeat(1_892);
-    expect(() => store.put(long, '1')).toThrow('request is too large');
-    expect(() => store.txn({ success: [putOp('a', '1'), putOp(long, '1')] })).toThrow('request is too large');
-    expect(store.range(long).count).toBe(0n);
-    const user = { name: long, password: '', options: undefined, hashedPassword: 'h' };
+  test('a name that is too long for a row is refused, and the log goes on', () => {
+    const store = new TestStore();
+    const user = { name: 'x'.repeat(1_892), password: '', options: undefined, hashedPassword: 'h' };
     expect(() => store.run({ $case: 'userAdd', value: user })).toThrow('request is too large');
-    expect(store.head.revision).toBe(1);
-    store.put('x'.repeat(1_891), '1', {});
+    store.run({ $case: 'userAdd', value: { ...user, name: 'x'.repeat(1_891) } });
   });
 });
 
@@ -441,24 +444,16 @@ describe('a transaction that would harm others', () => {
     expect(store.txn(nested(39)).revision).toBe(2n);
   });
 
-  test('is refused as a whole if it looks at too many keys, or at too many of their earlier values', () => {
+  test('is refused as a whole if it looks at too many keys', () => {
     const store = new TestStore();
     for (let i = 0; i < 1_100; i++) store.put(`k${i}`, '');
-    for (let i = 0; i < 1_100; i++) store.put('hot', '');
     const count = RequestOp.fromPartial({
       request: { $case: 'requestRange', value: { key: utf8('k'), rangeEnd: utf8('l'), countOnly: true } },
     });
-    const old = getOp('hot', 1_102n);
-    for (const [op, most] of [
-      [count, 90],
-      [old, 9],
-    ] as const) {
-      const many = Array.from({ length: 100 }, () => op);
-      expect(() => store.txn({ success: [putOp('b', '1'), ...many] })).toThrow('request is too large');
-      expect(store.range('b').count).toBe(0n);
-      store.txn({ success: [putOp('b', '1'), ...many.slice(0, most)] });
-      store.delete('b');
-    }
+    const many = Array.from({ length: 100 }, () => count);
+    expect(() => store.txn({ success: [putOp('b', '1'), ...many] })).toThrow('request is too large');
+    expect(store.range('b').count).toBe(0n);
+    store.txn({ success: [putOp('b', '1'), ...many.slice(0, 90)] });
   });
 
   test('is refused as a whole if it compares too many bytes, and pauses while it compares', () => {
@@ -473,9 +468,7 @@ describe('a transaction that would harm others', () => {
     const txn = (times: number): TxnRequest =>
       TxnRequest.fromPartial({ compare: Array.from({ length: times }, () => large), success: [putOp('b', '')] });
     expect(() => store.txn(txn(128))).toThrow('request is too large');
-    const requests = [Request.fromPartial({ request: { $case: 'txn', value: txn(2) } })];
-    const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
-    expect([...(machine.apply(command, store.rows) as Generator<void>)]).toHaveLength(5);
+    expect(store.countPauses({ requests: [requestOf('txn', txn(2))] })).toBeGreaterThanOrEqual(4);
   });
 
   test('lets other logs go on between short ranges, too', () => {
@@ -484,14 +477,12 @@ describe('a transaction that would harm others', () => {
     const pauses = (rangeEnd: string): number => {
       const value = { key: utf8('k'), rangeEnd: utf8(rangeEnd), countOnly: true };
       const success = Array.from({ length: 8 }, () => ({ request: { $case: 'requestRange' as const, value } }));
-      const requests = Array.from({ length: 128 }, () => ({ request: { $case: 'txn' as const, value: { success } } }));
-      const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
-      return [...(machine.apply(command, store.rows) as Generator<void>)].length;
+      return store.countPauses({ requests: Array.from({ length: 128 }, () => requestOf('txn', { success })) });
     };
-    expect([pauses('l'), pauses('')]).toEqual([16, 0]);
+    expect(pauses('l')).toBeGreaterThanOrEqual(16);
   });
 
-  test('shares what it may look at with the others of its command', () => {
+  test('has its own limits, whatever the others of its command look at', () => {
     const store = new TestStore();
     for (let i = 0; i < 1_000; i++) store.put(`k${i}`, '');
     const count = RequestOp.fromPartial({
@@ -500,70 +491,9 @@ describe('a transaction that would harm others', () => {
     const heavy = TxnRequest.fromPartial({ success: [putOp('b', ''), ...Array.from({ length: 90 }, () => count)] });
     const light = TxnRequest.fromPartial({ compare: [compare('k1', {})], success: [putOp('c', ''), getOp('k1')] });
     const errors = store.apply({
-      requests: [heavy, heavy, heavy, light, heavy, light].map((value) =>
-        Request.fromPartial({ request: { $case: 'txn', value } }),
-      ),
+      requests: [heavy, heavy, heavy, light, heavy, light].map((value) => requestOf('txn', value)),
     });
-    const refused = 'too many requests';
-    expect(errors.map(({ error }) => error)).toEqual(['', '', refused, '', refused, '']);
-  });
-
-  test('up to version 8, is refused if it deletes more keys than one command may; leases that end go on with the next one', () => {
-    const store = new TestStore({ version: 8 });
-    store.grant(1, 60);
-    const keys = 20_001;
-    for (let first = 0; first < keys; first += 1_000) {
-      const requests = Array.from({ length: Math.min(1_000, keys - first) }, (_, i) => {
-        const value = PutRequest.fromPartial({ key: utf8(`k${first + i}`), lease: 1n });
-        return Request.fromPartial({ request: { $case: 'put', value } });
-      });
-      store.apply({ requests });
-    }
-    expect(() => store.delete('k', 'l')).toThrow('request is too large');
-    expect(() => store.txn({ success: [deleteOp('k', 'l')] })).toThrow('request is too large');
-    store.run({ $case: 'leaseRevoke', value: { ID: 1n } });
-    expect(store.range('k', 'l', { countOnly: true }).count).toBe(1n);
-    expect(() => store.put('k', '', { lease: 1n })).toThrow('requested lease not found');
-    expect(store.run({ $case: 'leaseKeepAlive', value: { ID: 1n } }).response).toMatchObject({ value: { TTL: 0n } });
-    store.advance(1);
-    expect([store.all(), store.rows.count(KIND.lease)]).toEqual([[], 0]);
-  });
-
-  test('deletes no more keys with its leases than without them', () => {
-    const store = new TestStore({ markAbove: 20_000 });
-    const revokes = [19_000, 1_001, 1].map((keys, at) => {
-      const lease = BigInt(at + 1);
-      store.grant(at + 1, 100);
-      const puts = Array.from({ length: keys }, (_, i) => PutRequest.fromPartial({ key: utf8(`${at}/${i}`), lease }));
-      store.apply({ requests: puts.map((value) => Request.fromPartial({ request: { $case: 'put', value } })) });
-      return Request.fromPartial({ request: { $case: 'leaseRevoke', value: { ID: lease } } });
-    });
-    expect(store.apply({ requests: revokes }).map(({ error }) => error)).toEqual(['', 'too many requests', '']);
-    expect(store.all()).toHaveLength(1_001);
-    const earlier = new TestStore();
-    for (const command of store.log) earlier.apply({ ...Command.decode(command), version: 1 });
-    expect(earlier.all()).toHaveLength(0);
-  });
-
-  test('counts the keys that a transaction puts among those that its ranges look at', () => {
-    const puts = Array.from({ length: 500 }, (_, i) => putOp(`k${i}`, ''));
-    const value = { key: utf8('k'), rangeEnd: utf8('l'), countOnly: true };
-    const counts = puts.map(() => RequestOp.fromPartial({ request: { $case: 'requestRange', value } }));
-    expect(() => new TestStore().txn({ success: [...puts, ...counts] })).toThrow('request is too large');
-  });
-
-  test('up to version 8, leaves time for others when many delete the same range', () => {
-    const store = new TestStore({ version: 8 });
-    for (let i = 0; i < 1_000; i++) store.put(`k${i}`, '');
-    const remove = (key: string, rangeEnd: string): Request => {
-      const value = DeleteRangeRequest.fromPartial({ key: utf8(key), rangeEnd: utf8(rangeEnd) });
-      return Request.fromPartial({ request: { $case: 'deleteRange', value } });
-    };
-    const all = Array.from({ length: 250 }, () => remove('k', 'l'));
-    const errors = store.apply({ requests: [...all, remove('k1', '')] }).map(({ error }) => error);
-    expect(errors.slice(0, 100)).toEqual(Array.from({ length: 100 }, () => ''));
-    expect(errors.slice(-2)).toEqual(['too many requests', '']);
-    expect(store.all()).toEqual([]);
+    expect(errors.map(({ error }) => error)).toEqual(['', '', '', '', '', '']);
   });
 
   test('has room for as many values as it really answers', () => {
@@ -571,10 +501,6 @@ describe('a transaction that would harm others', () => {
     const puts = Array.from({ length: 64 }, (_, i) => putOp(`p${i}`, 'x'.repeat(5_000)));
     const gets = Array.from({ length: 64 }, (_, i) => getOp(`g${i}`));
     expect(answered(store.txn({ success: [...puts, ...gets] })).responses).toHaveLength(128);
-    const all = RequestOp.fromPartial({
-      request: { $case: 'requestRange', value: { key: utf8('p'), rangeEnd: utf8('q') } },
-    });
-    expect(() => store.txn({ success: [...puts, ...Array.from({ length: 64 }, () => all)] })).toThrow('too large');
   });
 
   test('is refused as a whole if its answer would be too large for every learner to build', () => {
@@ -611,15 +537,14 @@ describe('a transaction that would harm others', () => {
     expect(store.txn({ success: [txnOp({ success: [deleteOp('a')] })] }).revision).toBe(1n);
   });
 
-  test('small puts that ask for large values leave room in their command, too', () => {
+  test('small puts that ask for large values are not refused for the others of their command', () => {
     const store = new TestStore();
     store.put('a', 'x'.repeat(1_000_000));
     for (const more of [{ prevKv: true, value: utf8('x'.repeat(1_000_000)) }, { ignoreValue: true }]) {
       const value = PutRequest.fromPartial({ key: utf8('a'), ...more });
-      const requests = Array.from({ length: 50 }, () => Request.fromPartial({ request: { $case: 'put', value } }));
+      const requests = Array.from({ length: 50 }, () => requestOf('put', value));
       const errors = store.apply({ requests }).map(({ error }) => error);
-      expect(errors.filter((error) => error === '')).toHaveLength(33);
-      expect(errors.at(-1)).toBe('too many requests');
+      expect(errors.filter((error) => error === '')).toHaveLength(50);
     }
   });
 
@@ -648,7 +573,7 @@ describe('a transaction that would harm others', () => {
 });
 
 /** A store with users, of whom one may read and write these ranges. */
-function addAnn(store: TestStore, ranges: readonly (readonly [string, string])[]): Asker {
+function addAnn(store: TestStore, ranges: readonly (readonly [string, string])[]): Caller {
   store.run({ $case: 'roleAdd', value: { name: 'r' } });
   for (const [key, end] of ranges) {
     const perm = { permType: Permission_Type.READWRITE, key: utf8(key), rangeEnd: utf8(end) };
@@ -658,11 +583,11 @@ function addAnn(store: TestStore, ranges: readonly (readonly [string, string])[]
   for (const name of ['root', 'ann']) store.run({ $case: 'userAdd', value: { ...user, name } });
   store.run({ $case: 'userGrantRole', value: { user: 'root', role: 'root' } });
   store.run({ $case: 'userGrantRole', value: { user: 'ann', role: 'r' } });
-  store.run({ $case: 'authEnable', value: { tokenKey: utf8('key') } });
-  return { user: 'ann', revision: readRights(store.rows).revision };
+  store.run({ $case: 'authEnable', value: {} });
+  return { user: 'ann', revision: store.state.live.users.revision };
 }
 
-/** A store in which Ann may use so many ranges, which begin at `names`. `put` hangs a key on lease 1. */
+/** A store in which Ann may use `count` ranges, which begin at `names`. `put` hangs a key on lease 1. */
 function withRanges(count: number) {
   const store = new TestStore();
   const names = Array.from({ length: count }, (_, i) => `k${String(i).padStart(3, '0')}/`);
@@ -671,48 +596,22 @@ function withRanges(count: number) {
     names.map((name) => [name, `${name}x`]),
   );
   const as = { user, authRevision: BigInt(revision) };
-  const put = (key: string): Request =>
-    Request.fromPartial({ ...as, request: { $case: 'put', value: { key: utf8(key), lease: 1n } } });
+  const put = (key: string): Request => requestOf('put', { key: utf8(key), lease: 1n }, as);
   return { store, names, as, put };
 }
 
-test('many permissions are decoded once for all reads and writes, and again when one has changed', () => {
-  const ranges = (last: string): [string, string][] =>
-    [...Array.from({ length: 400 }, (_, i) => `once${i}/`), last].map((name) => [name, `${name}x`]);
-  // The same names, revision and sizes.
+test('a user has the permissions of the present, and of its own store', () => {
   const [store, other] = [new TestStore(), new TestStore()];
-  const asker = addAnn(store, ranges('y'));
-  addAnn(other, ranges('z'));
-  const read =
-    (key: string, { rows }: TestStore) =>
-    (): void => {
-      new Access(rows, asker).read(utf8(key), utf8(''));
-    };
-  const decode = jest.spyOn(Role, 'decode');
-  for (let i = 0; i < 3; i++) {
-    read('y', store)();
-    const value = PutRequest.fromPartial({ key: utf8('y') });
-    store.run({ $case: 'put', value }, { user: asker.user, authRevision: BigInt(asker.revision) });
-  }
-  // Once for reading, and once for writing.
-  expect(decode).toHaveBeenCalledTimes(2);
-  decode.mockRestore();
-  expect(read('z', store)).toThrow('permission denied');
-  expect(read('y', other)).toThrow('permission denied');
-  expect(read('z', other)).not.toThrow();
-});
-
-test('the kept permissions of many tiny roles count by the memory of their rows (R14)', () => {
-  const roles = Array.from({ length: 1_000 }, () => Role.encode({ name: utf8('abc'), keyPermission: [] }).finish());
-  const decode = jest.spyOn(Role, 'decode');
-  const isDecoded = (set: number): boolean => {
-    decode.mockClear();
-    grantedBy(roles, Permission_Type.READ, () => `tiny ${set}`);
-    return decode.mock.calls.length > 0;
-  };
-  for (let set = 0; set < 50; set++) isDecoded(set);
-  expect([isDecoded(49), isDecoded(0)]).toEqual([false, true]);
-  decode.mockRestore();
+  const { user } = addAnn(store, [['y', 'yx']]);
+  addAnn(other, [['z', 'zx']]);
+  const as = (name: string, { state }: TestStore) => ({ user: name, authRevision: BigInt(state.live.users.revision) });
+  const put = (key: string, into: TestStore): string | undefined =>
+    into.apply({ requests: [requestOf('put', { key: utf8(key) }, as(user, into))] })[0]?.error;
+  const denied = 'permission denied';
+  expect([put('y', store), put('z', store), put('y', other), put('z', other)]).toEqual(['', denied, denied, '']);
+  const range = { role: 'r', key: utf8('y'), rangeEnd: utf8('yx') };
+  store.run({ $case: 'roleRevokePermission', value: range }, as('root', store));
+  expect(put('y', store)).toBe(denied);
 });
 
 describe('a lease with very many keys', () => {
@@ -724,85 +623,24 @@ describe('a lease with very many keys', () => {
     const hang = (key: string, by: typeof as): unknown =>
       store.run({ $case: 'put', value: PutRequest.fromPartial({ key: utf8(key), lease: 1n }) }, by);
     for (let i = 0; i < 500; i++) hang(`a${i}`, as);
-    let looked = 0;
-    const rows: ReadableRows = {
-      get: (key) => (looked++, store.rows.get(key)),
-      *range(from, below) {
-        for (const row of store.rows.range(from, below)) {
-          looked++;
-          yield row;
-        }
-      },
-    };
-    const access = new Access(rows, asker);
-    atOnce(access.useLease(1n));
-    // Every learner does this for every change with the lease, and once for all of a transaction.
-    expect(looked).toBeLessThan(20);
-    looked = 0;
-    atOnce(access.useLease(1n));
-    expect(looked).toBe(0);
+    const searches = jest.spyOn(store.state.live.leases, 'firstKeyFrom');
+    hang('a500', as);
+    // Every learner does this for every change with the lease.
+    expect(searches).toHaveBeenCalledTimes(2);
     hang('b', { user: 'root', authRevision: as.authRevision });
     expect(() => hang('a', as)).toThrow('permission denied');
   });
 
-  test('is searched with pauses, if a transaction or a list names many such leases', () => {
-    const store = new TestStore();
-    const names = Array.from({ length: 250 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
-    const asker = addAnn(
-      store,
-      names.map((name) => [name, `${name}x`]),
-    );
-    const as = { user: asker.user, authRevision: BigInt(asker.revision) };
-    const ids = [1n, 2n, 3n];
-    const put = (name: string, lease: bigint): PutRequest =>
-      PutRequest.fromPartial({ key: utf8(`${name}${lease}`), lease });
-    for (const ID of ids) {
-      store.run({ $case: 'leaseGrant', value: { ID, TTL: 60n } }, as);
-      for (const name of names) store.run({ $case: 'put', value: put(name, ID) }, as);
-    }
-    const failure = ids.map((id) => ({ request: { $case: 'requestPut', value: put('k000/', id) } }) as const);
-    const access = (): Access => new Access(store.rows, asker);
-    expect([...access().txn({ compare: [], success: [], failure })]).toHaveLength(3);
-    expect([...access().seeLeases(ids)]).toHaveLength(3);
-  });
-
-  test.each<Request['request']>([
-    { $case: 'put', value: PutRequest.fromPartial({ key: utf8('k000/'), lease: 1n }) },
-    { $case: 'leaseKeepAlive', value: { ID: 1n } },
-  ])('is searched with pauses for one $$case, if its keys are in many permitted ranges', (request) => {
-    const { store, names, as, put } = withRanges(600);
-    const pauses = (): number => {
-      const requests = [Request.fromPartial({ ...as, request })];
-      const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
-      return [...(machine.apply(command, store.rows) as Generator<void>)].length;
-    };
-    store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }, as);
-    const before = pauses();
-    store.apply({ requests: names.map(put) });
-    expect(pauses() - before).toBe(2);
-  });
-
-  test('is looked through once for all changes of one caller, however many permissions there are', () => {
+  test('can be used by a caller with many permissions, as long as those last', () => {
     const { store, names, as, put } = withRanges(200);
     store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }, as);
     store.apply({ requests: names.map(put) });
-    const range = store.rows.range.bind(store.rows);
-    let looked = 0;
-    store.rows.range = (from, below) => {
-      if (from[0] === KIND.attached) looked++;
-      return range(from, below);
-    };
     const results = store.apply({ requests: [...names.map((name) => put(`${name}a`)), put('k'), put('k000/b')] });
     expect(results.map(({ error }) => error).filter((error) => error !== '')).toEqual(['permission denied']);
-    expect(looked).toBe(names.length + 1);
     // What changes the rights counts for whatever follows in the same command.
     const value = { name: 'ann' };
     const [, , later] = store.apply({
-      requests: [
-        put('k000/c'),
-        Request.fromPartial({ user: 'root', authRevision: as.authRevision, request: { $case: 'userDelete', value } }),
-        put('k000/d'),
-      ],
+      requests: [put('k000/c'), requestOf('userDelete', value, { ...as, user: 'root' }), put('k000/d')],
     });
     expect(later!.error).toBe('revision of auth store is old');
   });

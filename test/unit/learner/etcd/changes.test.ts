@@ -1,22 +1,24 @@
 /** Goal: a store names the keys of its revisions. Method: its handler on a log in memory. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { changesService } from '../../../../services/learner/etcd/changes.ts';
-import { MARK_ABOVE } from '../../../../shared/kv/marks.ts';
 import type { Call } from '../../../../shared/wire/calls.ts';
 import { CompactionRequest, DeleteRangeRequest, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ChangesRequest } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
-import { Request } from '../../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { MemoryCall } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { servedStore, StoreLog } from '../../../support/store-log.ts';
 import type { StoreLearner } from '../../../support/store-log.ts';
-import { utf8 } from '../../../support/store.ts';
+import { requestOf, utf8 } from '../../../support/store.ts';
+
+/** A revision with more events than this counts as large. */
+const SMALL_MAX = 1_000;
 
 let learner: StoreLearner;
 
 beforeEach(async () => {
   learner = await new StoreLog(new ManualClock()).join(1);
+  learner.node.start();
 });
 afterEach(() => learner.node.stop());
 
@@ -51,7 +53,7 @@ test('the newest changes come first, up to the limit, and not those that are com
 });
 
 test('a large deletion is one change', async () => {
-  const count = MARK_ABOVE + 1;
+  const count = SMALL_MAX + 1;
   await Promise.all(Array.from({ length: count }, (_, at) => put(`k${at}`)));
   await remove('k', 'l');
   expect(await named({ first: BigInt(count + 2) })).toEqual([`${count + 2} k0 ${count}`]);
@@ -59,24 +61,23 @@ test('a large deletion is one change', async () => {
 
 test('a user learns nothing of keys that they may not read: not by a search, a large deletion, or that there are more', async () => {
   await put('open/plan');
-  await Promise.all(Array.from({ length: MARK_ABOVE + 1 }, (_, at) => put(`secret/${at}`)));
+  await Promise.all(Array.from({ length: SMALL_MAX + 1 }, (_, at) => put(`secret/${at}`)));
   await remove('secret/', 'secret0');
   await put('secret/plan');
-  const of = ($case: string, value: object): Request => Request.fromPartial({ request: { $case, value } } as never);
   const perm = { permType: 0, key: utf8('open/'), rangeEnd: utf8('open0') } as const;
   for (const request of [
     ...['root', 'ann'].flatMap((name) => [
-      of('userAdd', { name }),
-      of('roleAdd', { name }),
-      of('userGrantRole', { user: name, role: name }),
+      requestOf('userAdd', { name }),
+      requestOf('roleAdd', { name }),
+      requestOf('userGrantRole', { user: name, role: name }),
     ]),
-    of('roleGrantPermission', { name: 'ann', perm }),
-    of('authEnable', {}),
+    requestOf('roleGrantPermission', { name: 'ann', perm }),
+    requestOf('authEnable', {}),
   ])
     await learner.node.submit(request);
   expect(await named({ limit: 2 }, 'root')).toEqual([
-    `${MARK_ABOVE + 5} secret/plan 0`,
-    `${MARK_ABOVE + 4} secret/0 ${MARK_ABOVE + 1}`,
+    `${SMALL_MAX + 5} secret/plan 0`,
+    `${SMALL_MAX + 4} secret/0 ${SMALL_MAX + 1}`,
     'more',
   ]);
   expect(await named({ limit: 1 }, 'ann')).toEqual(['2 open/plan 0']);

@@ -3,9 +3,9 @@
  * off; old revisions go when they may. Method: learners on one log with delays, on a clock that the test moves.
  */
 import { describe, expect, test } from '@jest/globals';
+import { packIds } from '../../../../shared/kv/leases.ts';
 import { Compactor } from '../../../../services/learner/etcd/compactor.ts';
 import type { Kept, Seen } from '../../../../services/learner/etcd/compactor.ts';
-import { leaseOf } from '../../../../shared/kv/leases.ts';
 import { PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { Prng } from '../../../support/prng.ts';
@@ -50,11 +50,11 @@ class World {
   }
 
   renew(learner: StoreLearner): void {
-    void learner.node.submit({ request: { $case: 'leaseKeepAlive', value: { ID } } }).catch(() => undefined);
+    void learner.node.submit({ request: { $case: 'renew', value: packIds([ID]) } }).catch(() => undefined);
   }
 
   isAlive(): boolean {
-    return this.learners.some(({ node }) => node.view((rows) => leaseOf(rows, ID)) !== undefined);
+    return this.learners.some(({ node }) => node.state.live.leases.has(ID));
   }
 
   /** How long the lease lives from now on. Milliseconds. */
@@ -109,7 +109,7 @@ describe.each([1, 2, 3, 4, 5])('with delays of seed %i', (seed) => {
     void learners[0]!.node.submit({ request: { $case: 'leaseGrant', value: { ID: 99n, TTL: 86_400n } } });
     await world.pass(2_000);
     // Both at once: one of them finds the clock moved.
-    void learners[0]!.node.submit({ request: { $case: 'leaseKeepAlive', value: { ID: 99n } } });
+    void learners[0]!.node.submit({ request: { $case: 'renew', value: packIds([99n]) } });
     void world.grant(learners[1]!, 10);
     await world.pass(200);
     const lived = 200 + (await world.lifetime(120_000));
@@ -125,7 +125,7 @@ describe.each([1, 2, 3, 4, 5])('with delays of seed %i', (seed) => {
     await world.pass(200);
     const renew = (): void => {
       for (const { node } of learners)
-        void node.submit({ request: { $case: 'leaseKeepAlive', value: { ID: 99n } } }).catch(() => undefined);
+        void node.submit({ request: { $case: 'renew', value: packIds([99n]) } }).catch(() => undefined);
     };
     const granted = world.grant(learners[1]!, 5);
     await world.pass(200, renew);
@@ -156,9 +156,7 @@ test('all learners end a lease at the same place of the log, and have the same r
   void world.grant(learners[0]!, 5);
   await world.pass(30_000);
   expect(world.isAlive()).toBe(false);
-  const [first, second] = learners.map(({ store, end }) =>
-    store.digestAt(world.log.entries.length > 0 ? 'synod.machine.store.1' : '', end),
-  );
+  const [first, second] = learners.map(({ replica, node, end }) => replica.digestAt(node.log, end));
   expect(first).toEqual(second);
   expect(first).toBeDefined();
 });

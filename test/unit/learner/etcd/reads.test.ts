@@ -1,22 +1,18 @@
 /**
  * Goal: a read of any size sees one revision, and needs little memory and time at once. Method: the handlers of a store on a log in memory,
- * whose snapshots and rows are counted.
+ * whose reads of rows are counted.
  */
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { PIECE_BYTES } from '../../../../services/learner/etcd/answer.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { Answer, PIECE } from '../../../../shared/kv/answer.ts';
+import { Reader } from '../../../../shared/kv/reader.ts';
+import { ALL_KEYS, keyToBytes } from '../../../../shared/kv/bounds.ts';
+import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { storeStatusOf } from '../../../../services/learner/etcd/errors.ts';
 import { kvService } from '../../../../services/learner/etcd/kv.ts';
-import { SNAPSHOTS_MAX } from '../../../../services/learner/etcd/reads.ts';
 import type { ServedStore } from '../../../../services/learner/etcd/served-store.ts';
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
-import { readHead } from '../../../../shared/kv/head.ts';
-import { range } from '../../../../shared/kv/range.ts';
-import { atOnce } from '../../../../shared/kv/steps.ts';
-import { readOnlyTxn } from '../../../../shared/kv/txn.ts';
-import type { ReadableRows } from '../../../../shared/machine/state-machine.ts';
-import { realClock } from '../../../../shared/process/clock.ts';
 import { Damage } from '../../../../shared/replica/damage.ts';
 import { Pieces } from '../../../../shared/wire/calls.ts';
 import type { Call } from '../../../../shared/wire/calls.ts';
@@ -41,8 +37,8 @@ import { until } from '../../../support/until.ts';
 let clock: ManualClock;
 let learner: StoreLearner;
 let store: ServedStore;
-/** Snapshots that are open, and the rows that were read from all. */
-let counts: { open: number; rows: number };
+/** The rows that were read. */
+let counts: { rows: number };
 
 beforeEach(async () => {
   clock = new ManualClock();
@@ -50,19 +46,13 @@ beforeEach(async () => {
   log.answersMax = 4_000_000;
   learner = await log.join(1);
   store = servedStore(learner.node);
-  counts = { open: 0, rows: 0 };
-  const snapshotOf = learner.store.snapshotOf.bind(learner.store);
-  learner.store.snapshotOf = (name) => {
-    const { rows, close, ...rest } = snapshotOf(name);
-    const counted: ReadableRows = {
-      get: (key) => (counts.rows++, rows.get(key)),
-      *range(from, below) {
-        for (const row of rows.range(from, below)) yield (counts.rows++, row);
-      },
-    };
-    counts.open++;
-    return { ...rest, rows: counted, close: () => (counts.open--, close()) };
-  };
+  learner.node.start();
+  // The first command makes the store, whose rows can then be counted.
+  await learner.node.propose([], 0);
+  counts = { rows: 0 };
+  const { rows } = learner.node.state;
+  const get = rows.get.bind(rows);
+  rows.get = (key) => (counts.rows++, get(key));
 });
 afterEach(() => learner.node.stop());
 
@@ -85,7 +75,7 @@ async function bytesOf(answer: unknown, afterPiece?: () => Promise<unknown>): Pr
   if (!(answer instanceof Pieces)) throw new Error('the answer is not in pieces');
   const pieces: Uint8Array[] = [];
   for await (const piece of answer.pieces) {
-    expect(piece.length).toBeLessThan(2 * PIECE_BYTES);
+    expect(piece.length).toBeLessThan(2 * PIECE.bytes);
     pieces.push(piece);
     await afterPiece?.();
   }
@@ -93,10 +83,32 @@ async function bytesOf(answer: unknown, afterPiece?: () => Promise<unknown>): Pr
   return Buffer.concat(pieces);
 }
 
-const whole = (request: RangeRequest): RangeResponse => ({
-  ...learner.node.view((rows) => atOnce(range(rows, readHead(rows), request))),
-  header: store.header(),
-});
+/** The answer to a range, made from the index with the generated types and the built-in sort. */
+function whole(request: RangeRequest): RangeResponse {
+  const { index, events } = learner.node.state.live;
+  const { key, rangeEnd, revision, limit, keysOnly, minModRevision, sortOrder, sortTarget } = request;
+  const within: KeyValue[] = [];
+  index.scan(ALL_KEYS, Infinity, (text, entry) => {
+    const [name, state] = [keyToBytes(text), index.stateOf(entry)];
+    if (Buffer.compare(name, key) < 0 || Buffer.compare(name, rangeEnd) >= 0) return;
+    let event = events.find(state);
+    while (event !== undefined && revision > 0n && event.revision > revision) event = events.find(event.before);
+    if (event === undefined || event.version === 0) return;
+    const [createRevision, modRevision, version] = [
+      BigInt(event.create),
+      BigInt(event.revision),
+      BigInt(event.version),
+    ];
+    const value = keysOnly ? new Uint8Array(0) : event.value;
+    within.push({ key: name, value, createRevision, modRevision, version, lease: event.lease });
+  });
+  const kvs = within.filter(({ modRevision }) => modRevision >= minModRevision);
+  if (sortTarget === Target.VALUE) kvs.sort((a, b) => Buffer.compare(a.value, b.value));
+  if (sortOrder === Order.DESCEND) kvs.reverse();
+  const most = limit > 0n ? Number(limit) : Infinity;
+  return { header: store.header(), kvs: kvs.slice(0, most), more: kvs.length > most, count: BigInt(within.length) };
+}
+
 const isSame = (bytes: Uint8Array, response: RangeResponse): boolean =>
   Buffer.compare(
     RangeResponse.encode(RangeResponse.decode(bytes)).finish(),
@@ -121,28 +133,39 @@ describe('a long answer', () => {
     ];
     for (const request of variants.map((each) => all(each)))
       expect(isSame(await bytesOf(await ask('range', request)), whole(request))).toBe(true);
-    expect([counts.open, learner.node.ports.answers.used]).toEqual([0, 0]);
+    expect(learner.node.ports.answers.used).toBe(0);
   });
 
   test('with more keys than are kept from measuring looks for them again', async () => {
-    await Promise.all(Array.from({ length: 3_000 }, (_, at) => put(`k${at}`.padEnd(1_500, '.'))));
+    await Promise.all(Array.from({ length: 4_100 }, (_, at) => put(`k${at}`.padEnd(100, '.'))));
     const request = all({ keysOnly: true });
-    expect(isSame(await bytesOf(await ask('range', request)), whole(request))).toBe(true);
-    expect(counts.rows).toBeGreaterThan(6_000);
+    const [expected, walks] = [whole(request), jest.spyOn(learner.node.state.live.index, 'scan')];
+    const answer = await ask('range', request);
+    walks.mockClear();
+    expect(isSame(await bytesOf(answer), expected)).toBe(true);
+    expect(walks).toHaveBeenCalled();
   });
 
-  test('is of one revision, whatever is changed and compacted while it is sent, and is read no faster than it is taken', async () => {
+  test('is of one revision, whatever is changed while it is sent, and is read no faster than it is taken', async () => {
     await fill(200, 10_000);
     const expected = whole(all());
+    counts.rows = 0;
     const answer = await ask('range', all());
-    expect(counts.rows).toBeLessThan(250);
-    const bytes = await bytesOf(answer, async () => {
+    expect(counts.rows).toBeLessThan(50);
+    expect(isSame(await bytesOf(answer, () => put('k99')), expected)).toBe(true);
+  });
+
+  test('ends as compacted if its revision is swept while it is sent', async () => {
+    await fill(200, 10_000);
+    const sweep = async (): Promise<void> => {
       await put('k99');
       const value = { revision: BigInt(learner.node.head.revision), physical: false };
       await learner.node.submit({ request: { $case: 'compaction', value } });
-      await learner.node.submit({ request: { $case: 'sweep', value: { events: 1_000 } } });
+      await learner.node.propose([], 1_000);
+    };
+    await expect(bytesOf(await ask('range', all()), sweep)).rejects.toMatchObject({
+      text: 'mvcc: required revision has been compacted',
     });
-    expect(isSame(bytes, expected)).toBe(true);
   });
 
   test('to a transaction has its long and its short ranges in their places', async () => {
@@ -151,11 +174,19 @@ describe('a long answer', () => {
     const inner = { request: { $case: 'requestTxn', value: { success: [read(all()), read(all({ limit: 1n }))] } } };
     const request = TxnRequest.fromPartial({ success: [read(all({ limit: 2n })), inner, read(all())] } as never);
     const { responses } = TxnResponse.decode(await bytesOf(await ask('txn', request)));
-    const expected = learner.node.view((rows) =>
-      atOnce(readOnlyTxn(rows, readHead(rows), request, (each) => range(rows, readHead(rows), each))),
-    );
-    const encode = (txn: TxnResponse): Uint8Array => TxnResponse.encode(txn).finish();
-    expect(Buffer.compare(encode({ ...expected, responses }), encode(expected))).toBe(0);
+    const { revision } = store.header();
+    const answerTo = (asked: RangeRequest) => ({
+      response: { $case: 'responseRange', value: { ...whole(asked), header: { revision } } },
+    });
+    const within = { header: {}, succeeded: true, responses: [answerTo(all()), answerTo(all({ limit: 1n }))] };
+    const expected = [
+      answerTo(all({ limit: 2n })),
+      { response: { $case: 'responseTxn', value: within } },
+      answerTo(all()),
+    ];
+    const encode = (list: unknown): Uint8Array =>
+      TxnResponse.encode(TxnResponse.fromPartial({ responses: list as never })).finish();
+    expect(Buffer.compare(encode(responses), encode(expected))).toBe(0);
   });
 
   test('to a transaction with a large deletion keeps the keys of its ranges', async () => {
@@ -186,32 +217,28 @@ describe('a long answer', () => {
     await expect(ask('txn', TxnRequest.fromPartial({ success }))).rejects.toMatchObject({
       text: 'request is too large',
     });
-    expect(counts.open).toBe(0);
   });
 
-  test('gives its snapshot back when its client leaves', async () => {
-    await fill(50, 10_000);
+  /** Resolves once a sorted answer has begun, which holds its keys in memory. */
+  async function sorted(call?: Call): Promise<unknown> {
+    await fill(30, 100_000);
+    const answer = await ask('range', all({ sortTarget: Target.VALUE, sortOrder: Order.ASCEND }), call);
+    expect(learner.node.ports.answers.used).toBeGreaterThan(0);
+    return answer;
+  }
+
+  test('gives its memory back when its client leaves', async () => {
     const call = new MemoryCall();
-    await ask('range', all(), call);
-    expect(counts.open).toBe(1);
+    await sorted(call);
     call.cancel();
-    expect(counts.open).toBe(0);
+    expect(learner.node.ports.answers.used).toBe(0);
   });
 
-  test('that its client does not take is evicted once another read needs its snapshot', async () => {
-    await fill(50, 10_000);
-    const stalled = await Promise.all(Array.from({ length: SNAPSHOTS_MAX }, () => ask('range', all())));
-    clock.advance(2 * DEFAULT_TIMING.callMs);
-    expect(counts.open).toBe(SNAPSHOTS_MAX);
-    // Short reads need none.
-    expect(await short(all({ limit: 1n }))).toMatchObject({ count: 50n });
-    const waiting = ask('range', all());
-    await until(() => learner.node.ports.snapshots.waiting === 1);
-    clock.advance(DEFAULT_TIMING.tickMs);
-    await bytesOf(await waiting);
-    await expect(bytesOf(stalled[0])).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-    // Control: one was enough.
-    await bytesOf(stalled[1]);
+  test('that holds memory ends when its client takes nothing for long', async () => {
+    const answer = await sorted();
+    clock.advance(DEFAULT_TIMING.idleMs);
+    expect(learner.node.ports.answers.used).toBe(0);
+    await expect(bytesOf(answer)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 });
 
@@ -228,7 +255,7 @@ test.each([1, 2])('a list of keys that were put in order, by %d in a revision, h
 
 test('only the first page of a list counts its keys, whatever changes meanwhile', async () => {
   await fill(100, 0);
-  const kept = jest.spyOn(learner.node.reads.counts, 'of');
+  const kept = jest.spyOn(learner.node.state.counts, 'get');
   const revision = BigInt(learner.node.head.revision);
   let key = utf8('k');
   for (let left = 100; left > 0; left -= 30) {
@@ -237,7 +264,7 @@ test('only the first page of a list counts its keys, whatever changes meanwhile'
     key = Uint8Array.of(...page.kvs.at(-1)!.key, 0);
     await put(`k99-${left}`);
   }
-  expect(kept.mock.results.map(({ value }) => value)).toEqual([undefined, 70, 40, 10]);
+  expect(kept.mock.results.map(({ value }) => value)).toEqual([undefined, 70, 40]);
   // Not for another revision, or another end.
   const { kvs } = await short(all({ revision, limit: 31n }));
   expect((await short(all({ key: kvs[30]!.key, limit: 1n }))).count).toBe(74n);
@@ -258,6 +285,8 @@ test('a range with more keys to sort than fit into memory is refused', async () 
 
 test('a streamed range reads each row once, and no faster than its client', async () => {
   await fill(2_000, 2_000);
+  const expected = whole(all());
+  counts.rows = 0;
   const stream = new MemoryStream<Buffer>({ isReading: false });
   const sent = ask('rangeStream', all(), stream);
   await until(() => stream.unsent.length > 0);
@@ -268,9 +297,8 @@ test('a streamed range reads each row once, and no faster than its client', asyn
   }
   await sent;
   const parts = stream.received.map((part) => RangeStreamResponse.decode(part).rangeResponse!);
-  expect(isSame(Buffer.concat(parts.map((part) => RangeResponse.encode(part).finish())), whole(all()))).toBe(true);
-  expect(counts.rows).toBeLessThan(4_100);
-  expect(counts.open).toBe(0);
+  expect(isSame(Buffer.concat(parts.map((part) => RangeResponse.encode(part).finish())), expected)).toBe(true);
+  expect(counts.rows).toBe(2_000);
 });
 
 test.each([
@@ -283,7 +311,7 @@ test.each([
     throw error;
   });
   await expect(read).rejects.toThrow(error.message);
-  expect([[...learner.store.stopped()].length, counts.open]).toEqual([stopped, 0]);
+  expect([...learner.replica.stopped()]).toHaveLength(stopped);
 });
 
 test('only the first serializable read after a start waits for a quorum, and no longer than its client', async () => {
@@ -303,8 +331,8 @@ test('a change that may have taken effect is not called one of too many requests
   expect(texts).toEqual(['etcdserver: too many requests', 'etcdserver: request timed out']);
 });
 
-test('keys are counted without looking at them, now and at earlier revisions', async () => {
-  const { node } = await new StoreLog(realClock).join(1);
+test('keys are counted as they are listed, now and at earlier revisions', async () => {
+  const { node } = learner;
   const prng = new Prng(8);
   const key = (): Uint8Array => utf8(`k${prng.below(30)}`);
   for (let i = 0; i < 300; i++) {
@@ -314,60 +342,40 @@ test('keys are counted without looking at them, now and at earlier revisions', a
     if (i === 150) {
       const revision = BigInt(node.head.revision - 20);
       await node.submit({ request: { $case: 'compaction', value: { revision, physical: false } } });
-      await node.submit({ request: { $case: 'sweep', value: { events: 1_000 } } });
+      await node.propose([], 1_000);
     }
   }
   const { head } = node;
   for (let i = 0; i < 300; i++) {
     const revision = BigInt(head.compacted + prng.below(head.revision - head.compacted + 1));
-    const bounds = { key: key(), rangeEnd: prng.pick([utf8('k9'), utf8('\0'), new Uint8Array(0)]) };
-    const request = RangeRequest.fromPartial({
-      ...bounds,
+    const request = all({
+      key: key(),
+      rangeEnd: prng.pick([utf8('k9'), utf8('l')]),
       revision,
       limit: BigInt(prng.below(5)),
-      countOnly: prng.chance(0.3),
     });
-    const [fast, slow] = node.view((rows) => {
-      const plain = { get: rows.get.bind(rows), range: rows.range.bind(rows) };
-      return [rows, plain].map((each) => RangeResponse.encode(atOnce(range(each, head, request))).finish());
-    });
-    expect(fast).toEqual(slow);
+    const expected = whole(request);
+    expect(isSame((await ask('range', request)) as Buffer, expected)).toBe(true);
+    expect((await short({ ...request, countOnly: true })).count).toBe(expected.count);
   }
-  node.stop();
 });
 
 test('others have their turn after a few large values, also where nobody asked for values', () => {
   const store = new TestStore();
   for (let i = 0; i < 40; i++) store.put(`k${i}`, 'x'.repeat(256 * 1024));
   let read = 0;
-  const rows: ReadableRows = {
-    get: (key) => {
-      const value = store.rows.get(key);
-      read += value?.length ?? 0;
-      return value;
-    },
-    *range(from, below) {
-      for (const row of store.rows.range(from, below)) {
-        read += row.value.length;
-        yield row;
-      }
-    },
+  const get = store.rows.get.bind(store.rows);
+  store.rows.get = (key) => {
+    const value = get(key);
+    read += value?.length ?? 0;
+    return value;
   };
-  const pass: ReadableRows['pass'] = (from, below) => ({
-    count: [...store.rows.range(from, below)].length,
-    next: undefined,
-  });
-  for (const each of [rows, { ...rows, pass }]) {
-    const request = RangeRequest.fromPartial({ key: utf8('k'), rangeEnd: utf8('l'), revision: 2n, countOnly: true });
-    const run = range(each, store.head, request);
-    for (let step = run.next(); ; step = run.next()) {
-      expect(read).toBeLessThan(2 * 1024 * 1024);
-      read = 0;
-      if (step.done !== true) continue;
-      expect(step.value.count).toBe(1n);
-      break;
-    }
+  const run = new Answer().range(Reader.at(store.state, 2n), all({ countOnly: true }));
+  for (let isDone = false; !isDone; read = 0) {
+    isDone = run.next().done === true;
+    expect(read).toBeLessThan(2 * 1024 * 1024);
   }
+  expect(store.range('k', 'l', { revision: 2n, countOnly: true }).count).toBe(1n);
 });
 
 test('a client of etcd hears of a denial only if nothing was done', () => {

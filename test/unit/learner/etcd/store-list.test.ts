@@ -14,8 +14,8 @@ class Learner {
   isStopped = false;
   #applied = this.chosen;
 
-  readonly stopped = { of: () => (this.isStopped ? {} : undefined) };
-  readonly store = {
+  readonly followed = { stopOf: () => (this.isStopped ? {} : undefined) };
+  readonly replica = {
     progress: () => this.#applied,
     ask: () => {
       if (this.isStopped) throw new SynodError('FAILED_PRECONDITION', 'stopped');

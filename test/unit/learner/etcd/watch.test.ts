@@ -1,12 +1,12 @@
 /** Goal: a large revision leaves as its client takes it, and nothing comes between. Method: a stream in memory. */
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
+import type { Change } from '../../../../shared/kv/command.ts';
 import { watchService } from '../../../../services/learner/etcd/watch.ts';
 import { WatchRequest, WatchResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import { Request } from '../../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { MemoryStream } from '../../../support/calls.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
-import { utf8 } from '../../../support/store.ts';
+import { requestOf, utf8 } from '../../../support/store.ts';
 import { servedStore, StoreLog } from '../../../support/store-log.ts';
 import { until } from '../../../support/until.ts';
 
@@ -19,8 +19,7 @@ const ALL = { key: utf8('k'), rangeEnd: utf8('l') };
 async function afterDeletion(fragment: boolean) {
   const { node } = await new StoreLog(new ManualClock()).join(1);
   node.start();
-  const change = ($case: string, value: object): Promise<unknown> =>
-    node.submit(Request.fromPartial({ request: { $case, value } } as never));
+  const change = ($case: Change['$case'], value: object): Promise<unknown> => node.submit(requestOf($case, value));
   for (let at = 0; at < KEYS; at++) await change('put', { key: utf8(`k${at}`), value: Buffer.alloc(MIB) });
   const heard: WatchResponse[] = [];
   const stream = new MemoryStream<Buffer | WatchResponse, WatchRequest>({
@@ -48,7 +47,7 @@ async function afterDeletion(fragment: boolean) {
 test('watches that are told the same events each get their own id, and the values before only if they ask', async () => {
   const { node } = await new StoreLog(new ManualClock()).join(1);
   const put = (value: string): Promise<unknown> =>
-    node.submit(Request.fromPartial({ request: { $case: 'put', value: { key: utf8('k'), value: utf8(value) } } }));
+    node.submit(requestOf('put', { key: utf8('k'), value: utf8(value) }));
   await put('old');
   const heard: WatchResponse[] = [];
   const stream = new MemoryStream<Buffer | WatchResponse, WatchRequest>({

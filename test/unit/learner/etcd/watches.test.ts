@@ -6,8 +6,8 @@ import { ByBounds } from '../../../../services/learner/etcd/by-bounds.ts';
 import { Watches } from '../../../../services/learner/etcd/watches.ts';
 import type { Watcher } from '../../../../services/learner/etcd/watches.ts';
 import { Damage } from '../../../../shared/replica/damage.ts';
-import { boundsOf, isWithin } from '../../../../shared/kv/reading.ts';
-import type { Bounds } from '../../../../shared/kv/rows.ts';
+import { boundsOf, isWithin } from '../../../../shared/kv/bounds.ts';
+import type { Bounds } from '../../../../shared/kv/bounds.ts';
 import { Prng } from '../../../support/prng.ts';
 import { budgetOf } from '../../../support/budget.ts';
 import { stepping } from '../../../support/stepping.ts';
@@ -21,10 +21,10 @@ class World {
     name: '',
     answers: this.answers,
     scheduler: stepping(this.#turns),
-    view: (read) => read(this.store.rows),
+    view: (read) => read(this.store.state),
   });
 
-  /** Lets everything happen that was put off, or so many turns of it. */
+  /** Lets everything happen that was deferred, or at most `turns` turns of it. */
   settle(turns = Infinity): void {
     for (let turn = 0; turn < turns && this.#turns.length > 0; turn++) this.#turns.shift()?.();
   }
@@ -224,7 +224,7 @@ test('a copy that takes the place of the log, and lacks what was compacted, ends
   const copied = new TestStore();
   for (let i = 0; i < 9; i++) copied.put('a', String(i));
   copied.run({ $case: 'compaction', value: { revision: 8n, physical: false } });
-  copied.run({ $case: 'sweep', value: { events: 100 } });
+  copied.sweepAll();
   world.store = copied;
   world.watches.advance();
   world.settle();
@@ -282,7 +282,7 @@ test('damage that one finds in an earlier value reaches the store, which stops t
     scheduler: stepping([]),
     view: (read) => {
       try {
-        return read(store.rows);
+        return read(store.state);
       } catch (error) {
         found.push(error);
         throw new SynodError('UNAVAILABLE', 'the log is stopped');
@@ -360,7 +360,7 @@ describe('a large deletion', () => {
     const watch = (name: string, wished = bounds): Watcher =>
       world.watch(0, {
         bounds: wished,
-        take: (events, _revision, _rows, isPart) => taken.push(`${name} ${events.length}${isPart ? '…' : ''}`),
+        take: (events, _revision, _state, isPart) => taken.push(`${name} ${events.length}${isPart ? '…' : ''}`),
       }).watcher;
     for (const name of ['first', 'second']) watch(name);
     watch('narrow', boundsOf(utf8('k7'), utf8('')));
@@ -369,9 +369,7 @@ describe('a large deletion', () => {
     world.watches.advance();
     expect(world.watches.syncedAt(other)).toBe(1_202);
     world.settle();
-    expect(taken.filter((each) => each !== 'narrow 1').join()).toBe(
-      'first 500…,first 500…,first 200,second 500…,second 500…,second 200',
-    );
+    expect(taken.filter((each) => each !== 'narrow 1').join()).toBe('first 1020…,first 180,second 1020…,second 180');
     expect(taken.slice(0, 3)).toContain('narrow 1');
     expect(world.watches.behind).toBe(0);
   });
@@ -388,7 +386,7 @@ describe('a large deletion', () => {
     hasRoom = false;
     world.settle();
     expect([first, full, last].map((each) => each!.heard.length)).toEqual([had, 0, 1_200]);
-    expect(had).toBe(500);
+    expect(had).toBe(1_020);
     hasRoom = true;
     world.watches.resume(full!.watcher);
     world.settle();
