@@ -13,13 +13,20 @@ export const CHECKED_AT_ONCE = 256 * 1024;
 export function* checkLog(log: StoredLog, context: LogContext): Generator<void, void> {
   for (let first = -1; first < log.progress.first && log.stopped?.isDamaged !== true;) {
     first = log.progress.first;
-    try {
-      let rest = yield* checkSnapshot(log, context);
-      while (rest !== undefined) rest = yield* checkSnapshot(log, context, rest);
-      return;
-    } catch (error) {
-      log.onReadError(error instanceof ReplicaDamage ? error : asDamage(log.progress.name, error));
-    }
+    let start: Uint8Array | undefined;
+    let damage: Error | undefined;
+    do {
+      try {
+        start = yield* checkSnapshot(log, context, start);
+      } catch (error) {
+        damage = error instanceof ReplicaDamage ? error : asDamage(log.progress.name, error);
+        // Entries are dropped only if all that follows them is sound, so the check goes on behind them.
+        const below = damage instanceof Damage ? damage.below : Infinity;
+        start = below === Infinity ? undefined : keys.batch(log.progress.number, below);
+      }
+    } while (start !== undefined);
+    if (damage === undefined) return;
+    log.onReadError(damage);
   }
 }
 
@@ -27,7 +34,11 @@ export function* checkLog(log: StoredLog, context: LogContext): Generator<void, 
  * If its snapshot is filling the disk, it returns the key at which to go on with a new one. From such a `start` on, only checksums are
  * looked at: a missing row shows only if all rows are of one moment.
  */
-function* checkSnapshot(log: StoredLog, { rows, checkpoints }: LogContext, start?: Uint8Array): Generator<void, Uint8Array | undefined> {
+function* checkSnapshot(
+  log: StoredLog,
+  { rows, checkpoints }: LogContext,
+  start?: Uint8Array,
+): Generator<void, Uint8Array | undefined> {
   const { name, number } = log.progress;
   if (rows.get(keys.progress(number)) === DAMAGED) throw new Damage(name, 'has a damaged row: its progress', 0);
   const withState = !log.isFreshlyLoaded;

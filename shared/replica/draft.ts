@@ -24,6 +24,8 @@ const PAGE_ROWS_MAX = 256;
 export class Draft implements WritableRows {
   /** By the keys that the rows have in the replica. */
   readonly changes = new Changes();
+  /** Bytes of all values that the machine was given. It may still have them. */
+  handedOutBytes = 0;
   readonly #rows: RowView;
   readonly #log: Progress;
   readonly #bytesMax: number;
@@ -141,6 +143,7 @@ export class Draft implements WritableRows {
 
   #handOut({ key, value }: Row): Uint8Array {
     if (value.length === DAMAGED.length) this.#fail(damagedRow(this.#log.name, key));
+    this.handedOutBytes += value.length;
     this.#readBytes += ROW_BYTES + key.length + value.length;
     return copyOf(value);
   }

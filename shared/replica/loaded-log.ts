@@ -74,7 +74,10 @@ export class LoadedLog {
   /** Writes the rows of the sessions that were used since the last time. Every change of a session counts as a use. */
   saveSessions(rows: Rows, log: Progress): void {
     const { sessions } = this;
-    const changes = Array.from(this.#expired, (client): Change => ({ key: keys.session(log.number, client), value: undefined }));
+    const changes = Array.from(this.#expired, (client): Change => ({
+      key: keys.session(log.number, client),
+      value: undefined,
+    }));
     for (const client of sessions.usedSince(log.saved))
       changes.push({ key: keys.session(log.number, client), value: sessions.exportSession(client) });
     rows.putAll(changes);

@@ -9,6 +9,7 @@ import { SynodError } from '../base/errors.ts';
 import { allLogsMax, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { StoreState } from '../kv/state.ts';
 import { atOnce } from '../kv/steps.ts';
+import type { Steps } from '../kv/steps.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import { endedKey, tombstoneIn } from '../machine/retention.ts';
 import type { Retention } from '../machine/retention.ts';
@@ -333,7 +334,7 @@ export class Replica {
   /** The digest that a copy of the log would have now; undefined if the log is unknown or damaged. */
   endDigest(name: string): Uint8Array | undefined {
     const log = this.#find(name);
-    if (log?.hasDigest === false) atOnce(log.load());
+    if (log?.hasDigest === false) log.loadAtOnce();
     return log === undefined || log.stopped?.isDamaged === true ? undefined : log.digest();
   }
 
@@ -385,7 +386,7 @@ export class Replica {
   }
 
   /** Builds the index of a store. Damage stops its log, and so does a lack of memory. One call for each log at a time. */
-  *loadStore(name: string): Generator<void, void> {
+  *loadStore(name: string): Steps<void> {
     this.#fitIndexes();
     yield* this.#logs.get(name)?.loadStore() ?? [];
   }
@@ -490,7 +491,7 @@ export class Replica {
   #requireReplaceable({ log: name, next }: CopyHeader): StoredLog | undefined {
     const here = this.#find(name);
     if (this.isEnded(name)) throw endedError(name);
-    const why = here === undefined ? this.#whyNoPlace(name) : undefined;
+    const why = here === undefined ? this.#stopUnlessPlace(name) : undefined;
     if (why !== undefined) throw new SynodError('RESOURCE_EXHAUSTED', why);
     const applied = here?.progress.next ?? 0;
     if (next >= applied) return here;
@@ -584,16 +585,16 @@ export class Replica {
   }
 
   #create(name: string): StoredLog | undefined {
-    const reason = this.#whyNoPlace(name);
-    if (reason === undefined) return this.#add(new StoredLog(newProgress(name, this.#numbers.next()), this.#context));
-    this.#context.emit({ kind: 'stopped', stopped: { log: name, slot: 0, reason, isFull: true } });
-    return undefined;
+    if (this.#stopUnlessPlace(name) !== undefined) return undefined;
+    return this.#add(new StoredLog(newProgress(name, this.#numbers.next()), this.#context));
   }
 
-  /** Synod's own logs always have a place, because they may have come last at the acceptors, and first here. */
-  #whyNoPlace(name: string): string | undefined {
+  /** Returns the reason. Synod's own logs always have a place, because they may have come last at the acceptors, and first here. */
+  #stopUnlessPlace(name: string): string | undefined {
     if (this.#logs.size < allLogsMax() || name.startsWith(RESERVED_LOG_PREFIX)) return undefined;
-    return `log "${name}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
+    const reason = `log "${name}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
+    this.#context.emit({ kind: 'stopped', stopped: { log: name, slot: 0, reason, isFull: true } });
+    return reason;
   }
 
   #readEntries<T>(name: string, from: number, read: (log: StoredLog) => T[]): T[] {

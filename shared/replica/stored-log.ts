@@ -6,6 +6,7 @@ import { Batch } from '../base/batch.ts';
 import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import { isProbeLog } from '../base/limits.ts';
 import { atOnce } from '../kv/steps.ts';
+import type { Steps } from '../kv/steps.ts';
 import { decodeEntry } from '../machine/entry.ts';
 import type { Entry } from '../machine/entry.ts';
 import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
@@ -59,7 +60,7 @@ export class StoredLog {
   isFreshlyLoaded = false;
   readonly #context: LogContext;
   #loaded: LoadedLog | undefined;
-  #loading: Generator<void, void> | undefined;
+  #loading: Steps<void> | undefined;
   /** While a command is under way, the session table has counted it already. This is the table's fingerprint from before. */
   #beforeCommand: Uint8Array | undefined;
   /** The digest at the end of the log. It outlasts the session table, which may be slow to load. */
@@ -115,11 +116,17 @@ export class StoredLog {
     }
   }
 
-  /** Loads it without pauses if need be. Throws if the log is damaged. */
-  requireLoaded(): LoadedLog {
-    if (this.#loaded === undefined) atOnce((this.#loading ??= this.#loadSessions()));
-    if (this.#loaded === undefined) throw stoppedError(this.stopped as Stopped);
+  /** Loads it without pauses if need be. Returns undefined if the log is damaged. */
+  loadAtOnce(): LoadedLog | undefined {
+    if (this.#loaded === undefined && this.stopped?.isDamaged !== true)
+      atOnce((this.#loading ??= this.#loadSessions()));
     return this.#loaded;
+  }
+
+  requireLoaded(): LoadedLog {
+    const loaded = this.loadAtOnce();
+    if (loaded === undefined) throw stoppedError(this.stopped as Stopped);
+    return loaded;
   }
 
   unload(): void {
@@ -128,7 +135,7 @@ export class StoredLog {
     this.#dropSessions();
   }
 
-  *#loadSessions(): Generator<void, void> {
+  *#loadSessions(): Steps<void> {
     const { rows, cache } = this.#context;
     try {
       this.#loaded = yield* LoadedLog.load(rows, this.progress, this.#context);
@@ -148,7 +155,7 @@ export class StoredLog {
 
   /** Builds the index of its store, with pauses. Damage stops the log. One call at a time. */
   *loadStore(): Generator<void, void> {
-    if (this.store?.needsLoad !== true || this.#isOver) return;
+    if (this.store?.needsLoad !== true || this.#isOver()) return;
     try {
       yield* this.#untilOver(this.store.load());
       this.isFreshlyLoaded = true;
@@ -162,10 +169,11 @@ export class StoredLog {
   /** Applies a batch up to the first entry that cannot be applied, so that all learners stop at the same slot in the same state (R11). */
   *apply({ first, ballot, batch: given }: ChosenBatch): Generator<void, void> {
     if (this.#loaded === undefined) yield* this.load();
-    if (this.#isOver) return;
+    if (this.#isOver()) return;
     const { rows, saver, cache, emit, saveSlots } = this.#context;
     const [log, loaded] = [this.progress, this.requireLoaded()];
-    if (first !== log.next) return void this.#stopForDamage(new Damage(log.name, `goes on at slot ${log.next}, not ${first}`));
+    if (first !== log.next)
+      return void this.#stopForDamage(new Damage(log.name, `goes on at slot ${log.next}, not ${first}`));
     const values = given.values();
     // A length can be encoded in more bytes than necessary, which must not affect the digest.
     const batch =
@@ -191,7 +199,7 @@ export class StoredLog {
         for (; step?.done === false; step = work?.next()) {
           record();
           yield;
-          if (this.#isOver) return;
+          if (this.#isOver()) return;
           pauseAt = rows.workBytes + STEP_BYTES;
         }
         this.#beforeCommand = undefined;
@@ -200,14 +208,15 @@ export class StoredLog {
         this.#checkpointIfDue(loaded, ++slot);
         if (entry.kind === 'command' && step?.value !== undefined)
           emit({ kind: 'result', log: log.name, slot: slot - 1, command: entry, result: step.value });
-        if (this.#isOver) break;
+        if (this.#isOver()) break;
       }
     } catch (error) {
       record();
-      return this.#stopInEntry(slot, error);
+      this.#stopInEntry(slot, error);
+      return;
     }
     record();
-    if (this.#isOver) return;
+    if (this.#isOver()) return;
     loaded.chain.hashPending();
     loaded.unsavedBytes += batch.bytes.length;
     if (log.next - log.saved >= saveSlots || loaded.unsavedBytes >= STEP_BYTES) loaded.saveSessions(rows, log);
@@ -274,12 +283,14 @@ export class StoredLog {
     const log = this.progress;
     const wanted = Math.min(log.bytes > bytesMax ? Infinity : below, upTo, log.checkpoint);
     if (wanted <= log.first) return true;
-    if (wanted > log.saved && !this.isInCommand) this.#loaded?.saveSessions(rows, log);
+    const { first, saved } = log;
+    if (wanted > saved && !this.isInCommand) this.#loaded?.saveSessions(rows, log);
     const possible = Math.min(wanted, log.saved);
     log.first = Math.max(log.first, Math.min(below, possible));
-    removeOldBatches(rows, log, possible, bytesMax, rowsMax);
-    untidy.add(this);
-    saver.touch(this);
+    if (removeOldBatches(rows, log, possible, bytesMax, rowsMax) > 0 || log.first > first || log.saved > saved) {
+      untidy.add(this);
+      saver.touch(this);
+    }
     return possible === wanted;
   }
 
@@ -325,7 +336,7 @@ export class StoredLog {
     this.#free();
   }
 
-  get #isOver(): boolean {
+  #isOver(): boolean {
     return this.#isClosed || this.stopped !== undefined;
   }
 
@@ -336,7 +347,7 @@ export class StoredLog {
   }
 
   *#untilOver(steps: Generator<void, void>): Generator<void, void> {
-    while (!this.#isOver && steps.next().done !== true) yield;
+    while (!this.#isOver() && steps.next().done !== true) yield;
   }
 
   /** The rows of a state machine say all that its entries said, and nobody reads old probes. No other learner may have the entries. */
@@ -345,7 +356,7 @@ export class StoredLog {
     if (below <= log.first) return true;
     if (this.stopped?.isDamaged === true || below > log.checkpoint || !(this.hasRows || isProbeLog(log.name)))
       return false;
-    if (below > log.saved) atOnce(this.load());
+    if (below > log.saved) this.loadAtOnce();
     if (this.status.held === 0 && this.stopped !== undefined) return false;
     if (!this.keep(below, Infinity, Infinity, 0)) return false;
     this.#context.emit({ kind: 'dropped', log: log.name, below });

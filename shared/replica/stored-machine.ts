@@ -1,5 +1,6 @@
 /** Runs the state machine of a log on its rows, and keeps their fingerprint up to date (R16). */
 import { copyOf } from '../base/bytes.ts';
+import type { Steps } from '../kv/steps.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import { bytesOfMachine } from '../machine/state-machine.ts';
 import type { ReadableRows, StateMachine } from '../machine/state-machine.ts';
@@ -31,7 +32,7 @@ export class StoredMachine {
 
   /** The memory of the command that has paused. */
   get commandBytes(): number {
-    return this.#draft?.memoryBytes ?? 0;
+    return this.#draft === undefined ? 0 : this.#draft.memoryBytes + this.#draft.handedOutBytes;
   }
 
   /** The changes of the command become visible together, in its last step. If it throws, there are none. */
@@ -79,7 +80,7 @@ export function viewMachine<T>(rows: Rows, log: Progress, read: (rows: ReadableR
  * Reads all rows of a state machine, and throws `Damage` unless they have its fingerprint: no checksum shows that a row is missing.
  * The rows are also added to `renewed`, if it is given.
  */
-export function* verifyMachineRows(rows: Rows, log: Progress, renewed?: RowSum): Generator<void, void> {
+export function* verifyMachineRows(rows: Rows, log: Progress, renewed?: RowSum): Steps<void> {
   const found = new RowSum(log.sum.version);
   yield* rows.scan(...keys.ofLog(KINDS.machine, log.number), ({ key, value }) => {
     if (value === DAMAGED) throw damagedRow(log.name, key);

@@ -5,6 +5,7 @@ import { applyCommand } from '../kv/apply.ts';
 import type { Outcome } from '../kv/apply.ts';
 import { decodeCommand } from '../kv/command.ts';
 import { StoreState } from '../kv/state.ts';
+import type { Steps } from '../kv/steps.ts';
 import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
 import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
 import { PREFIX_BYTES } from './keys.ts';
@@ -87,7 +88,7 @@ export class StoredStore {
   }
 
   /** Gives the log a store of the present layout, with whatever earlier commands have stored. It counts only with the next `#commit`. */
-  *convert(): Generator<void, StoreState> {
+  *convert(): Steps<StoreState> {
     const state = new StoreState(this.#rows);
     yield* this.#oldStore().convertInto(state, this.#options);
     return state;

@@ -79,8 +79,9 @@ export class MemoryDisk {
         return space();
       },
       fileUse: { used: 0, free: 0 },
-      // Memory has no file to shrink, and no damage can move a key in it.
-      *checkKeys() {},
+      *checkKeys() {
+        // No damage can move a key in memory.
+      },
       shrink: () => Promise.resolve(),
     };
   }

@@ -58,6 +58,8 @@ export class LmdbDisk implements RowDisk {
   #shrinking: Shrinking | undefined;
   #writing: Promise<unknown> | undefined;
   #snapshots = 0;
+  /** The size of the file when the oldest of them began. */
+  #bytesAtSnapshot = 0;
   /** An earlier process may have ended while it wrote its last head. The first transaction of this one brings that to the disk. */
   #hasWritten = false;
   #isClosed = false;
@@ -115,7 +117,7 @@ export class LmdbDisk implements RowDisk {
     const transaction = file.db.useReadTransaction();
     const freeAtFirst = this.#freeBytes;
     let isOpen = true;
-    this.#snapshots++;
+    if (this.#snapshots++ === 0) this.#bytesAtSnapshot = sizeOf(this.fileUse);
     file.beginRead();
     return {
       get: (key) => this.#reading(() => file.lending.get(key, { transaction })),
@@ -223,7 +225,10 @@ export class LmdbDisk implements RowDisk {
   /** Free pages of the file count half, because they may lie too far apart for a large value. */
   get space(): Space {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
-    return { left: free + this.fileUse.free / 2, reserve: Math.min(RESERVE_BYTES, total / 4) };
+    const use = this.fileUse;
+    // A file that grows under a snapshot has no free pages but those that the snapshot still reads.
+    const isPinned = this.#snapshots > 0 && sizeOf(use) > this.#bytesAtSnapshot;
+    return { left: free + (isPinned ? 0 : use.free / 2), reserve: Math.min(RESERVE_BYTES, total / 4) };
   }
 
   get fileUse(): FileUse {
@@ -294,4 +299,8 @@ export class LmdbDisk implements RowDisk {
     this.#shrinking = undefined;
     await shrinking?.discard();
   }
+}
+
+function sizeOf({ used, free }: FileUse): number {
+  return used + free;
 }

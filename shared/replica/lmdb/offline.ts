@@ -26,7 +26,8 @@ export class OfflineDisk extends LmdbDisk {
 
   override get(key: Uint8Array): Uint8Array | undefined {
     // A lookup might find another row, whose key has changed to this one.
-    if (key[0] === KINDS.progress && this.#progressRows !== undefined) return this.#progressRows.get(logInKey(key))?.value;
+    if (key[0] === KINDS.progress && this.#progressRows !== undefined)
+      return this.#progressRows.get(logInKey(key))?.value;
     const value = super.get(key);
     return value && this.#seal({ key, value }).value;
   }

@@ -5,17 +5,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, jest, test } from '@jest/globals';
+import { afterEach, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { briefBytes } from '../../../shared/base/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { ROW_VALUE_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { openReplica } from '../../../shared/replica/lmdb/open.ts';
-import { newEntry } from '../../../shared/replica/head.ts';
-import type { LogEntry } from '../../../shared/replica/head.ts';
-import { KINDS } from '../../../shared/replica/rows.ts';
-import { sinkOf } from '../../../shared/replica/sink.ts';
+import { KINDS } from '../../../shared/replica/keys.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
@@ -132,18 +129,6 @@ test.each<[string, (rows: WritableRows) => unknown]>([
   expect(store.progress('other')?.next).toBe(2);
 });
 
-test('a batch whose progress cannot be written leaves no row, and does not count', () => {
-  const put = jest.fn();
-  const applyTo = (entry: LogEntry): void => {
-    sinkOf(entry, { put } as never, { touch: () => undefined } as never, () => undefined).applied(0, 1, A);
-  };
-  const entry = { ...newEntry('own', 1), saved: NaN };
-  expect(() => applyTo(entry)).toThrow('has no varint');
-  expect([put.mock.calls.length, entry.next, entry.bytes]).toEqual([0, 0, 0]);
-  applyTo(newEntry('control', 2));
-  expect(put).toHaveBeenCalledTimes(2);
-});
-
 test('a length that is no number spoils no later array', () => {
   briefBytes(undefined as never);
   expect(briefBytes(3)).toHaveLength(3);
@@ -167,7 +152,7 @@ test.each(['set', 'delete'] as const)(
   },
 );
 
-test('the rows of ranges count as memory of their command, but an endless one stops growing', async () => {
+test('the rows that a command has read count as its memory', async () => {
   const store = await storeWith({
     *apply(_, rows) {
       while (firstOf(rows) !== undefined) yield;
@@ -175,11 +160,8 @@ test('the rows of ranges count as memory of their command, but an endless one st
     },
   });
   const run = store.apply(commandAt(2));
-  const [early, late, later] = [10, 5_000, 10].map((steps) => {
-    for (let i = 0; i < steps; i++) run.next();
-    return store.commandBytes('own');
-  });
-  expect([early, later]).toEqual([5_020, late]);
+  for (let i = 0; i < 10; i++) run.next();
+  expect(store.commandBytes('own')).toBe(10 * A.length);
 });
 
 test('rows that a machine has kept open no reader after its call', async () => {
@@ -210,7 +192,7 @@ test.each<[string, (rows: ReadableRows) => unknown]>([
   await applyAll(await openMemoryReplica(disk, options), [commandAt(0), commandAt(1)]);
   disk.damage((key, value) => (key[0] === KINDS.machine ? Buffer.alloc(0) : value));
   const asked = await openMemoryReplica(disk, options);
-  expect(() => asked.ask('own', A)).toThrow(/damaged row "a"/);
+  expect(() => asked.ask('own', A)).toThrow(/damaged row: machine "a"/);
   const store = await openMemoryReplica(disk, options);
   await applyAll(store, [commandAt(2)]);
   expect([...store.stopped()]).toMatchObject([{ log: 'own', slot: 2, isDamaged: true }]);

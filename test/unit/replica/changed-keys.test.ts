@@ -1,24 +1,26 @@
 /**
- * Goal: a row whose key changed on disk never leads to a wrong answer, also before the next check of the disk, and in a store that 0.1.0
+ * Goal: a row whose key changed on disk is found by the next check of the disk, also in a replica that 0.1.0
  * began (R16). Method: bytes of data.mdb are changed so that the keys stay in order.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { atOnce } from '../../../shared/kv/steps.ts';
 import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
 import { openReplica } from '../../../shared/replica/lmdb/open.ts';
-import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
 import { addChecksums } from '../../../shared/replica/upgrade/checksums.ts';
-import { keys } from '../../../shared/replica/rows.ts';
+import { keys, KINDS } from '../../../shared/replica/keys.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { BALLOT, IDENTITY, command, open } from './support.ts';
+import { BALLOT, IDENTITY, command, open, checked } from './support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-keys-'));
 const LOGS = ['first', 'second'];
+const END = Uint8Array.of(0xff);
 const ROWS = ['row-10', 'row-20', 'row-30'];
 const bytes = (text: string): Buffer => Buffer.from(text);
 
@@ -50,7 +52,7 @@ function copyOf(name: string): string {
 /** The key of a row of the log with this number becomes another one. */
 function changeKey(folder: string, [log, name]: Key, [toLog, toName]: Key): void {
   const text = (number: number, row: string): string =>
-    Buffer.from(keys.machine(number, bytes(row))).toString('latin1');
+    Buffer.from(keys.content(KINDS.machine, number, bytes(row))).toString('latin1');
   const file = join(folder, 'data.mdb');
   const before = readFileSync(file, 'latin1');
   expect(before).toContain(text(log, name));
@@ -69,11 +71,11 @@ beforeAll(async () => {
   );
   await store.close();
   const [from, to] = [
-    new LmdbRows({ folder: join(root, 'format 2') }),
-    new LmdbRows({ folder: join(root, 'format 1'), isRaw: true }),
+    new LmdbDisk({ folder: join(root, 'format 2') }),
+    new LmdbDisk({ folder: join(root, 'format 1') }),
   ];
   const identity = { key: keys.identity(), value: bytes(JSON.stringify({ format: 1, ...IDENTITY })) };
-  await to.commit([...from.all(), identity]);
+  await to.commit([...checked(from).range(keys.identity(), END), identity]);
   await Promise.all([from.close(), to.close()]);
   cpSync(join(root, 'format 1'), join(root, 'format 1, opened'), { recursive: true });
   await (await openIn(join(root, 'format 1, opened'))).close();
@@ -82,57 +84,19 @@ afterAll(() => {
   rmSync(root, { recursive: true });
 });
 
-const READS: [string, (rows: ReadableRows, name: string) => unknown][] = [
-  ['a get', (rows, name) => rows.get(bytes(name))],
-  ['a range of that row', (rows, name) => namesIn(rows, name, `${name}z`)],
-  ['a range up to it', (rows, name) => namesIn(rows, '', `${name}z`)],
-  ['the first row from there', (rows, name) => rows.range(bytes(name))[Symbol.iterator]().next().value as unknown],
-  ['a count', (rows, name) => rows.pass?.(bytes(name), bytes(`${name}z`), 10)],
-];
-
 describe.each(['format 2', 'format 1', 'format 1, opened'])('in a store of %s', (format) => {
-  describe.each<[string, Key, Key]>([
-    ['becomes less', [1, 'row-20'], [1, 'row-15']],
-    ['becomes greater', [1, 'row-20'], [1, 'row-25']],
-    ['becomes one of the next log', [1, 'row-30'], [2, 'row-05']],
-    ['becomes one of the log before', [2, 'row-10'], [1, 'row-35']],
-  ])('a key that %s stops its log', (_, key, changed) => {
-    const [log, name] = [LOGS[key[0] - 1]!, key[1]];
-    async function damaged(): Promise<Replica> {
-      const folder = copyOf(format);
-      changeKey(folder, key, changed);
-      return openIn(folder);
-    }
-
-    test.each(READS)('at %s', async (_read, read) => {
-      const store = await damaged();
-      expect(() => store.view(log, (rows) => read(rows, name))).toThrow('is stopped');
-      expect([...store.stopped()]).toMatchObject([{ log, isDamaged: true }]);
-      await store.close();
-    });
-
-    test('at a read of a snapshot', async () => {
-      const store = await damaged();
-      const snapshot = store.snapshotOf(log);
-      expect(() => snapshot.rows.get(bytes(name))).toThrow("of the learner's replica");
-      snapshot.close();
-      await store.close();
-    });
-
-    test('before a command that reads it', async () => {
-      const store = await damaged();
-      await applyAll(store, [making(log, 4, [name])]);
-      expect([...store.stopped()]).toMatchObject([{ log, slot: 4, isDamaged: true }]);
-      await store.close();
-    });
-  });
-
-  test('a damaged key at the edge of one log does not stop the next (R11)', async () => {
+  test.each<[string, Key, Key, string[]]>([
+    ['becomes less', [1, 'row-20'], [1, 'row-15'], ['first']],
+    ['becomes greater', [1, 'row-20'], [1, 'row-25'], ['first']],
+    ['lies at the edge of the next log (R11)', [1, 'row-30'], [1, 'row-35'], ['first']],
+    ['becomes one of the next log', [1, 'row-30'], [2, 'row-05'], LOGS],
+    ['becomes one of the log before', [2, 'row-10'], [1, 'row-35'], LOGS],
+  ])('a changed key that %s stops the logs that have or lack it', async (_, key, changed, logs) => {
     const folder = copyOf(format);
-    changeKey(folder, [1, 'row-30'], [1, 'row-35']);
+    changeKey(folder, key, changed);
     const store = await openIn(folder);
-    expect(store.view('second', (rows) => [rows.get(bytes('row-00')), namesIn(rows)])).toEqual([undefined, ROWS]);
-    expect(() => store.view('first', (rows) => rows.get(bytes('row-30')))).toThrow('is stopped');
+    atOnce(store.check());
+    expect([...store.stopped()]).toMatchObject(logs.map((log) => ({ log, isDamaged: true })));
     await store.close();
   });
 
@@ -153,14 +117,14 @@ test('the rows of a damaged log are removed after its end', async () => {
   store.end('first');
   while (store.sweep(1_000)) await store.save();
   await store.close();
-  const rows = new LmdbRows({ folder });
-  expect([...rows.range(...keys.machines(1))]).toEqual([]);
+  const rows = new LmdbDisk({ folder });
+  expect([...rows.range(...keys.ofLog(KINDS.machine, 1))]).toEqual([]);
   await rows.close();
 });
 
 test.each([1, 2, 3])('adding checksums resumes after a crash before its transaction %d', async (crashAt) => {
   const folder = copyOf('format 1');
-  const raw = new LmdbRows({ folder, isRaw: true });
+  const raw = new LmdbDisk({ folder });
   // So much that the rows of the state machines come in the second transaction.
   await raw.commit([{ key: keys.acceptor(9), value: Buffer.alloc(5_000_000) }]);
   const commit = raw.commit.bind(raw);
@@ -170,10 +134,10 @@ test.each([1, 2, 3])('adding checksums resumes after a crash before its transact
   await raw.close();
   await (await openIn(folder)).close();
   const contents = async (each: string): Promise<unknown[]> => {
-    const rows = new LmdbRows({ folder: each });
-    const all = [...rows.all()].filter(({ value }) => value.length < 5_000_000);
+    const rows = new LmdbDisk({ folder: each });
+    const all = [...checked(rows).range(keys.identity(), END)].filter(({ value }) => value.length < 5_000_000);
     await rows.close();
-    return [rows.hasChecksums, all];
+    return all;
   };
   expect(await contents(folder)).toEqual(await contents(join(root, 'format 2')));
 });

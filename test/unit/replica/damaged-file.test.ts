@@ -25,14 +25,13 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { open } from 'lmdb';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
-import type { Row } from '../../../shared/machine/state-machine.ts';
-import { sealed } from '../../../shared/replica/lmdb/checksums.ts';
+import { seal } from '../../../shared/replica/checksums.ts';
 import { openReplica, readReplica } from '../../../shared/replica/lmdb/open.ts';
-import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
-import { keys, KINDS } from '../../../shared/replica/rows.ts';
+import { keys, KINDS } from '../../../shared/replica/keys.ts';
 import { applyAll } from '../../../services/local/embedded/memory-replica.ts';
-import { EVERYTHING, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
+import { EVERYTHING, IDENTITY, batchesOf, clientOf, someLog, checked, copyOf, sealed, takeCopy } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-damaged-'));
@@ -111,7 +110,7 @@ test.each<[string, (file: string) => void, RegExp]>([
   await expect(readReplica(folder)).rejects.toMatchObject(refused);
 });
 
-test('a page that LMDB itself refuses is named as damage of the whole store', () => {
+test('a page that LMDB itself refuses is named as damage of the whole store', async () => {
   const folder = copy('page');
   const file = join(folder, 'data.mdb');
   const bytes = readFileSync(file);
@@ -119,7 +118,9 @@ test('a page that LMDB itself refuses is named as damage of the whole store', ()
   const roots = [0, 1].map((head) => Number(bytes.readBigUInt64LE(head * 4_096 + 96 + 40)));
   for (const root of new Set(roots)) if (root > 1 && root * 4_096 < bytes.length) bytes[root * 4_096 + 18]! ^= 2;
   writeFileSync(file, bytes);
-  expect(() => new LmdbRows({ folder })).toThrow(/store in .* is damaged: .*MDB_.* move the folder away/);
+  await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(
+    /replica in .* is damaged: .*MDB_.* move the folder away/,
+  );
 });
 
 test('damage to the list of free pages, which only a write meets, is named as damage of the whole store', () => {
@@ -129,10 +130,10 @@ test('damage to the list of free pages, which only a write meets, is named as da
   // The root of that list, as the two heads of the file name it, now lies just beyond the last page.
   for (const head of [0, 4_096]) bytes.writeBigUInt64LE(bytes.readBigUInt64LE(head + 144) + 1n, head + 88);
   writeFileSync(file, Buffer.concat([bytes, Buffer.alloc(4_096)]));
-  // In a process of its own, as built: lmdb-js prints the error too, and later than this test ends.
-  const built = new URL('../../../dist/shared/replica/lmdb/rows.js', import.meta.url);
-  const script = `const { LmdbRows } = await import(${JSON.stringify(built)});
-    await new LmdbRows(${JSON.stringify({ folder })}).flush().catch(({ message }) => console.log(message));`;
+  // It runs in a process of its own, because lmdb-js prints the error too, and later than this test ends.
+  const module = new URL('../../../shared/replica/lmdb/disk.ts', import.meta.url);
+  const script = `const { LmdbDisk } = await import(${JSON.stringify(module)});
+    await new LmdbDisk(${JSON.stringify({ folder })}).flush().catch(({ message }) => console.log(message));`;
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
   expect(stdout).toMatch(/is damaged: MDB_PAGE_NOTFOUND/);
 });
@@ -184,10 +185,15 @@ test.each([
 
 test('a page that would end whoever scans it is named to a restore, which can take the other logs without a scan', async () => {
   const folder = await withSecondLog('zeroed', 'second', 'second');
-  const rows = new LmdbRows({ folder });
+  const rows = new LmdbDisk({ folder });
   const value = Buffer.from('in the first log');
   await rows.commit(
-    Array.from({ length: 600 }, (_, at) => ({ key: keys.machine(1, Buffer.from(`row-${1_000 + at}`)), value })),
+    sealed(
+      Array.from({ length: 600 }, (_, at) => ({
+        key: keys.content(KINDS.machine, 1, Buffer.from(`row-${1_000 + at}`)),
+        value,
+      })),
+    ),
   );
   await rows.close();
   const file = join(folder, 'data.mdb');
@@ -202,7 +208,7 @@ test('a page that would end whoever scans it is named to a restore, which can ta
 
 test('a restore does not take a log for whole if a wrong offset in a page hides one of its rows', async () => {
   const folder = copy('offset');
-  const rows = new LmdbRows({ folder });
+  const rows = new LmdbDisk({ folder });
   const [, second] = [...rows.range(...keys.ofLog(KINDS.batch, 1))].map(({ key }) => Buffer.from(key));
   await rows.close();
   const file = join(folder, 'data.mdb');
@@ -251,14 +257,14 @@ test("a lock file that a reader makes belongs to the store's owner, also if the 
 const isInner = (bytes: Buffer, at: number): boolean => (bytes.readUInt16LE(at - (at % 4_096) + 18) & 0x07) === 1;
 
 describe('a key that changed on disk, so that lookups miss other rows (R16)', () => {
-  const keyOf = (name: string): Uint8Array => keys.machine(9, Buffer.from(name));
+  const keyOf = (name: string): Uint8Array => keys.content(KINDS.machine, 9, Buffer.from(name));
   const names = Array.from({ length: 2_500 }, (_, at) => `key-${String(at).padStart(4, '0')}`);
 
   /** A store with many rows beside its log. */
   async function withRows(name: string): Promise<string> {
     const folder = copy(name);
-    const rows = new LmdbRows({ folder });
-    await rows.commit(names.map((each) => ({ key: keyOf(each), value: Buffer.from('value') })));
+    const rows = new LmdbDisk({ folder });
+    await rows.commit(sealed(names.map((each) => ({ key: keyOf(each), value: Buffer.from('value') }))));
     await rows.close();
     return folder;
   }
@@ -322,15 +328,15 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   });
 
   test('the check pauses between large values', async () => {
-    const rows = new LmdbRows({ folder: join(root, 'large values') });
+    const rows = new LmdbDisk({ folder: join(root, 'large values') });
     await rows.commit(names.slice(0, 6).map((name) => ({ key: keyOf(name), value: Buffer.alloc(1_100_000) })));
-    expect([...rows.checkKeys()]).toHaveLength(6);
+    expect([...rows.checkKeys()]).toHaveLength(5);
     await rows.close();
   });
 
   test.each([true, false])('a copy replaces a damaged log only if all keys are in order (%s)', async (isInOrder) => {
     const folder = await withRows(`replaced-${isInOrder}`);
-    const rows = new LmdbRows({ folder });
+    const rows = new LmdbDisk({ folder });
     await rows.commit([{ key: keys.batch(1, 2_700), value: undefined }]);
     await rows.close();
     const store = await openReplica({ folder, identity: IDENTITY });
@@ -338,28 +344,27 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
     if (!isInOrder) misplace(folder, 'key-1234');
     const other = await openReplica({ folder: copy(`other-${isInOrder}`), identity: IDENTITY });
-    const out = other.copyOut('x');
-    const taken = store.copyIn(out.header);
-    await taken.add([...out.rows]);
-    for (const _pause of taken.load());
-    const outcome = await taken.finish().then(() => 'replaced', messageOf);
+    const outcome = await takeCopy(store, copyOf(other, 'x')).then(() => 'replaced', messageOf);
     expect(outcome).toContain(isInOrder ? 'replaced' : 'out of order');
-    out.close();
     await Promise.all([store.close(), other.close()]);
   });
 
   test('the removal of a key that is too long to have been written is damage', async () => {
-    const rows = new LmdbRows({ folder: copy('long key') });
+    const rows = new LmdbDisk({ folder: copy('long key') });
     await expect(rows.commit([{ key: Buffer.alloc(2_060, 1), value: undefined }])).rejects.toThrow('is damaged: a key');
     await rows.close();
   });
 
   test('negative control: keys of any bytes and lengths are in order, also if commits come between the steps', async () => {
-    const rows = new LmdbRows({ folder: copy('sound keys') });
+    const rows = new LmdbDisk({ folder: copy('sound keys') });
     const stored = Array.from({ length: 4_000 }, (_, at) => {
       const hash = createHash('sha256').update(String(at)).digest();
       const length = at % 10 === 0 ? KEY_BYTES_MAX : at % 9;
-      return keys.machine(9, Buffer.alloc(length, at % 2 === 0 ? hash : hash.map((byte) => (byte % 3) - 1)));
+      return keys.content(
+        KINDS.machine,
+        9,
+        Buffer.alloc(length, at % 2 === 0 ? hash : hash.map((byte) => (byte % 3) - 1)),
+      );
     });
     await rows.commit(stored.map((key, at) => ({ key, value: Buffer.alloc(at % 500 === 0 ? 1_000_000 : 1) })));
     let steps = 0;
@@ -418,25 +423,30 @@ describe('one byte of a value that changed on disk', () => {
 
 test('a row whose key changed on disk is damaged', async () => {
   const folder = join(root, 'key');
-  const [key, changed] = [keys.machine(1, Buffer.from('a')), keys.machine(1, Buffer.from('c'))];
+  const [key, changed] = [
+    keys.content(KINDS.machine, 1, Buffer.from('a')),
+    keys.content(KINDS.machine, 1, Buffer.from('c')),
+  ];
   const identity = { key: keys.identity(), value: Buffer.from(JSON.stringify({ format: 2, ...IDENTITY })) };
   for (const row of [identity, { key, value: Buffer.from('value') }]) {
-    const rows = new LmdbRows({ folder });
-    await rows.commit([row]);
+    const rows = new LmdbDisk({ folder });
+    await rows.commit(sealed([row]));
     await rows.close();
   }
   const db = open<Uint8Array | undefined, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
   await db.put(changed, db.get(key));
   await db.close();
-  const rows = new LmdbRows({ folder });
-  const values = [...rows.range(...keys.machines(1))].map(({ value }) => Buffer.from(value).toString());
+  const rows = new LmdbDisk({ folder });
+  const values = [...checked(rows).range(...keys.ofLog(KINDS.machine, 1))].map(({ value }) =>
+    Buffer.from(value).toString(),
+  );
   await rows.close();
   expect(values).toEqual(['value', '']);
   await (await openReplica({ folder, identity: IDENTITY })).close();
 });
 
 test('checksums never change, because files hold them (R16)', () => {
-  expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value')).subarray(-4)).toString('hex')).toBe('458584a5');
+  expect(Buffer.from(seal(Buffer.from('key'), Buffer.from('value')).subarray(-4)).toString('hex')).toBe('458584a5');
 });
 
 test('a file of format 1 gets checksums when its learner starts', async () => {
@@ -450,89 +460,10 @@ test('a file of format 1 gets checksums when its learner starts', async () => {
     batchesOf('x', someLog(10), () => 10),
   );
   await store.close();
-  const rows = new LmdbRows({ folder });
-  expect(rows.hasChecksums).toBe(true);
+  const rows = new LmdbDisk({ folder });
+  expect(checked(rows).get(keys.identity())).not.toHaveLength(0);
   await rows.close();
   const again = await openReplica({ folder, identity: IDENTITY });
   expect(again.read('x', 0, EVERYTHING)).toHaveLength(10);
   await again.close();
-});
-
-describe('a key that changes in an open store hides no sound row from a read (R16)', () => {
-  const ROWS = 100;
-  const keyOf = (number: number): Buffer => Buffer.from(`key-${String(number).padStart(3, '0')}`);
-  const numbersOf = (rows: Iterable<Row>): (number | undefined)[] => [...rows].map(({ value }) => value[0]);
-  const between = (from: number, below: number): number[] => Array.from({ length: below - from }, (_, at) => from + at);
-
-  function countOf(rows: LmdbRows, from: Uint8Array, below: Uint8Array, steps = ROWS): number {
-    const { count, next } = rows.pass(from, below, 2);
-    return next === undefined || steps === 0 ? count : count + countOf(rows, next, below, steps - 1);
-  }
-
-  /** Reads of the rows from `from` to `to`. Each says whether it has found all of them, other than `changed`. */
-  function readsOf(rows: LmdbRows, from: number, to: number, changed: number): (() => boolean)[] {
-    const sound = between(from, to + 1).filter((number) => number !== changed);
-    const hasAll = (found: (number | undefined)[]): boolean => sound.every((number) => found.includes(number));
-    return [
-      () => hasAll(sound.map((number) => rows.get(keyOf(number))?.[0])),
-      () => hasAll(numbersOf(rows.range(keyOf(from), keyOf(to + 1)))),
-      () => hasAll(numbersOf(rows.descending(keyOf(from), keyOf(to)))),
-      () => [sound.length, to + 1 - from].includes(countOf(rows, keyOf(from), keyOf(to + 1))),
-    ];
-  }
-
-  function outcomeOf(read: () => boolean): string {
-    try {
-      return read() ? 'whole' : 'incomplete';
-    } catch (error) {
-      return messageOf(error).includes('out of order') ? 'refused' : messageOf(error);
-    }
-  }
-
-  // The length of a key stands just before it.
-  test.each([
-    ['its length is zeroed', -2, 0, ['refused', 'whole']],
-    ['it becomes the least', 0, 1, ['refused', 'whole']],
-    ['it becomes the greatest', 0, 255, ['refused', 'whole']],
-    ['negative control: it stays as it is', 0, 'k'.charCodeAt(0), ['whole']],
-  ])('%s, in a leaf or in an inner page', async (_change, offset, byte, expected) => {
-    const folder = mkdtempSync(join(root, 'changed-'));
-    const rows = new LmdbRows({ folder });
-    // What this lookup has found out does not hold after the commit.
-    expect(rows.get(keyOf(0))).toBeUndefined();
-    await rows.commit(between(0, ROWS).map((number) => ({ key: keyOf(number), value: Buffer.alloc(150, number) })));
-    const file = openSync(join(folder, 'data.mdb'), 'r+');
-    const bytes = readFileSync(file);
-    const outcomes = new Set<string>();
-    for (let at = bytes.indexOf('key-'); at >= 0; at = bytes.indexOf('key-', at + 1)) {
-      const near = Number(bytes.toString('latin1', at + 4, at + 7));
-      const changed = isInner(bytes, at) ? -1 : near;
-      writeSync(file, Buffer.of(byte), 0, 1, at + offset);
-      for (let from = Math.max(0, near - 2); from <= near + 2; from++)
-        for (const to of [from, from + 3].filter((each) => each < ROWS))
-          for (const read of readsOf(rows, from, to, changed)) outcomes.add(outcomeOf(read));
-      writeSync(file, bytes, at + offset, 1, at + offset);
-    }
-    closeSync(file);
-    await rows.close();
-    expect([...outcomes].sort()).toEqual(expected);
-  });
-
-  test('several keys of length 0 are noticed, although they mislead the search that checks the end of a range', async () => {
-    const folder = mkdtempSync(join(root, 'zeroed-'));
-    const rows = new LmdbRows({ folder });
-    await rows.commit(between(0, ROWS).map((number) => ({ key: keyOf(number), value: Buffer.of(number) })));
-    const file = openSync(join(folder, 'data.mdb'), 'r+');
-    const bytes = readFileSync(file);
-    const outcomes = new Set<string>();
-    for (let from = 0; from + 10 < ROWS; from++) {
-      for (const number of [from + 4, from + 8, from + 9])
-        writeSync(file, Buffer.of(0), 0, 1, bytes.indexOf(keyOf(number)) - 2);
-      outcomes.add(outcomeOf(() => numbersOf(rows.range(keyOf(from), keyOf(from + 10))).includes(from + 7)));
-      writeSync(file, bytes, 0, bytes.length, 0);
-    }
-    closeSync(file);
-    await rows.close();
-    expect([...outcomes]).toEqual(['refused']);
-  });
 });

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
+import { sealed } from './support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-pages-'));
 const keyOf = (at: number): Buffer => Buffer.from(`\x05${String(at).padStart(7, '0')}`);
@@ -18,12 +19,12 @@ let at: Record<'head' | 'branch' | 'child' | 'leaf' | 'large' | 'row' | 'overflo
 
 beforeAll(async () => {
   const folder = join(root, 'whole');
-  const rows = new LmdbRows({ folder });
+  const rows = new LmdbDisk({ folder });
   const changes = Array.from({ length: 1_500 }, (_, row) => ({
     key: keyOf(row),
     value: Buffer.alloc(row === 0 ? 70_000 : 100),
   }));
-  for (const some of [changes, changes.slice(1, 2)]) await rows.commit(some);
+  for (const some of [changes, changes.slice(1, 2)]) await rows.commit(sealed(some));
   await rows.close();
   whole = readFileSync(join(folder, 'data.mdb'));
   const pageSize = whole.readUInt32LE(48);
@@ -51,12 +52,17 @@ function changed(change: (bytes: Buffer) => void): string {
 
 const flipped = (offset: number, bit: number): string => changed((bytes) => (bytes[offset]! ^= 1 << bit));
 
-const ROWS = new URL('../../../dist/shared/replica/lmdb/rows.js', import.meta.url);
+const [DISK, ROWS] = ['lmdb/disk.ts', 'rows.ts'].map(
+  (file) => new URL(`../../../shared/replica/${file}`, import.meta.url),
+);
 
 /** A reader that meets damage throws, gets an empty value, or is ended. */
-const READ = `const { LmdbRows } = await import(${JSON.stringify(ROWS)});
+const READ = `const { LmdbDisk } = await import(${JSON.stringify(DISK)});
+  const { RowView } = await import(${JSON.stringify(ROWS)});
   try {
-    const all = [...new LmdbRows({ folder: process.argv[1] }).range(Buffer.of(5), Buffer.of(6))];
+    const disk = new LmdbDisk({ folder: process.argv[1] });
+    for (const _pause of disk.checkKeys());
+    const all = [...new RowView(disk, []).range(Buffer.of(5), Buffer.of(6))];
     const isWhole = all.length === 1500 && all.every(({ key }, at) => Number(Buffer.from(key).toString("latin1", 1)) === at);
     console.log(all.some(({ value }) => value.length === 0) ? 'refused' : isWhole ? 'whole' : 'wrong');
   } catch (error) {
@@ -79,7 +85,7 @@ test.each([
   ['the size of a page', 48, 0],
   ['the flag for encryption', 53, 5],
 ])('a store with a flipped bit in %s is refused before LMDB opens it', (_, offset, bit) => {
-  expect(() => new LmdbRows({ folder: flipped(offset, bit) })).toThrow('is no file of LMDB');
+  expect(() => new LmdbDisk({ folder: flipped(offset, bit) })).toThrow('is no file of LMDB');
 });
 
 test.each<[string, keyof typeof at, number, number]>([
@@ -105,16 +111,16 @@ test.each<[string, keyof typeof at, number, number]>([
 test('a sound store passes the scan of a Synod that is installed under a path with # and %', () => {
   const link = join(root, 'c# %20');
   symlinkSync(join(import.meta.dirname, '../../..'), link);
-  const built = pathToFileURL(join(link, 'dist/shared/replica/lmdb/scanned.js'));
-  const script = `(await import(${JSON.stringify(built)})).requireScannable(process.argv[1])`;
+  const module = pathToFileURL(join(link, 'shared/replica/lmdb/scannable.ts'));
+  const script = `(await import(${JSON.stringify(module)})).requireScannable(process.argv[1])`;
   const flags = ['--input-type=module', '-e', script, changed(() => undefined)];
   const env = { ...process.env, NODE_OPTIONS: '--preserve-symlinks' };
   expect(spawnSync(process.execPath, flags, { env, encoding: 'utf8' })).toMatchObject({ stderr: '', status: 0 });
 });
 
 test('a scan that cannot load LMDB finds no damage', () => {
-  const built = new URL('../../../dist/shared/replica/lmdb/scanned.js', import.meta.url);
-  const script = `const { requireScannable } = await import(${JSON.stringify(built)});
+  const module = new URL('../../../shared/replica/lmdb/scannable.ts', import.meta.url);
+  const script = `const { requireScannable } = await import(${JSON.stringify(module)});
     process.env.NODE_OPTIONS = '--no-addons';
     requireScannable(process.argv[1]);`;
   const flags = ['--input-type=module', '-e', script, changed(() => undefined)];

@@ -6,7 +6,7 @@ import type { LearnerNode } from '../../../services/learner/node.ts';
 import { firstRevisionAfter } from '../../../shared/kv/first-revision.ts';
 
 test('also if states were installed just before, which put it ahead of the clock', async () => {
-  const node = { barrier: { linearizable: () => Promise.resolve() }, stopped: { of: () => ({}) } };
+  const node = { barrier: { linearizable: () => Promise.resolve() }, followed: { stopOf: () => ({}) } };
   const list = { stores: [{ name: 'orders', number: 2, port: 10, from: 1 }], last: 2 };
   const reached = firstRevisionAfter(firstRevisionAfter(1, Date.now()), Date.now());
   const command = encodeJson({ delete: 'orders' });

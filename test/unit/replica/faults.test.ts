@@ -9,15 +9,17 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { LogNumbers } from '../../../shared/replica/log-numbers.ts';
+import { Rows } from '../../../shared/replica/rows.ts';
 import { hasEarlyHead } from '../../../shared/replica/lmdb/files.ts';
-import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
 import { Replica } from '../../../shared/replica/replica.ts';
 import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
-import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
+import { keys, KINDS } from '../../../shared/replica/keys.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { MemoryDisk, openMemoryReplica, applyAll } from '../../../services/local/embedded/memory-replica.ts';
-import { EVERYTHING, IDENTITY, batchesOf, digests, seen, someLog } from './support.ts';
+import { EVERYTHING, IDENTITY, batchesOf, digests, seen, someLog, sealed } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
 const STATE_KEY = 1;
@@ -154,9 +156,9 @@ describe('damage', () => {
   });
 
   test.each([
-    ['whose name can be read stops', (value: Uint8Array) => value.subarray(0, 3), ['yy']],
-    ['whose name cannot be read is taken anew', () => Uint8Array.of(200), []],
-  ])('a log %s when the row that says how far it is was damaged', async (_, hurt, stopped) => {
+    ['is cut off', (value: Uint8Array) => value.subarray(0, 3)],
+    ['has a wrong checksum', () => new Uint8Array(0)],
+  ])('a log is taken anew if the row that says how far it is %s', async (_, hurt) => {
     const disk = new MemoryDisk();
     const store = await openMemoryReplica(disk, { identity: IDENTITY });
     for (const log of ['xx', 'yy'])
@@ -167,12 +169,12 @@ describe('damage', () => {
     await store.close();
     disk.damage((key, value) => (key[0] === STATE_KEY && key[4] === 2 ? hurt(value) : value));
     const again = await openMemoryReplica(disk, { identity: IDENTITY });
-    expect([...again.stopped()].map(({ log }) => log)).toEqual(stopped);
+    expect([...again.stopped()].map(({ log }) => log)).toEqual([]);
     await applyAll(again, [
       ...batchesOf('yy', someLog(100), () => 50),
       ...batchesOf('xx', someLog(110), () => 10, 100),
     ]);
-    expect([again.progress('yy')?.next, again.progress('xx')?.next]).toEqual([stopped.length === 0 ? 100 : 0, 110]);
+    expect([again.progress('yy')?.next, again.progress('xx')?.next]).toEqual([100, 110]);
   });
 
   test('a key that changed neither gives the rows of a log to another, nor has them removed', async () => {
@@ -183,12 +185,12 @@ describe('damage', () => {
     );
     const key = keys.content(KINDS.leftover, 1, Uint8Array.of(0));
     // The second is the mark of another log, whose number has changed.
-    await disk.rows().commit([key, keys.leftover(1)].map((each) => ({ key: each, value: Uint8Array.of(1) })));
+    await disk.rows().commit(sealed([key, keys.leftover(1)].map((each) => ({ key: each, value: Uint8Array.of(1) }))));
     const store = await openMemoryReplica(disk, { identity: IDENTITY });
     store.sweep(1_000);
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(100);
-    disk.damage(([kind], value) => (kind === KINDS.state || kind === KINDS.leftover ? undefined : value));
-    expect(lastNumberIn(disk.rows())).toBe(1);
+    disk.damage(([kind], value) => (kind === KINDS.progress || kind === KINDS.leftover ? undefined : value));
+    expect(new LogNumbers(new Rows(disk.rows())).next()).toBe(2);
   });
 
   test('negative control: an undamaged store notices nothing', async () => {
@@ -273,7 +275,7 @@ describe('the head of a store in LMDB (R4)', () => {
     ['that an earlier version wrote and synced is kept (the control)', true, 20],
   ])('%s', async (_, isSynced, next) => {
     const file = join(folder, 'data.mdb');
-    const rows = new LmdbRows({ folder, rollsBack: true });
+    const rows = new LmdbDisk({ folder, rollsBack: true });
     const earlier = await Replica.open(rows, { identity: IDENTITY, newHash: () => createHash('sha256') });
     const files: Buffer[] = [];
     for (const batch of batchesOf('x', someLog(20), () => 10).slice(0, 2)) {

@@ -3,16 +3,17 @@
  * machine (R11, R16). Method: stores in memory, whose rows of progress are cut to what 0.2.0 wrote.
  */
 import { expect, test } from '@jest/globals';
+import { LogNumbers } from '../../../shared/replica/log-numbers.ts';
+import { Rows } from '../../../shared/replica/rows.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { machineLog, sessionOpening } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { readLogs } from '../../../shared/replica/head.ts';
-import { KINDS } from '../../../shared/replica/rows.ts';
+import { KINDS } from '../../../shared/replica/keys.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { BALLOT, IDENTITY, clientOf, command, open } from './support.ts';
+import { BALLOT, IDENTITY, clientOf, command, open, copyOf, takeCopy } from './support.ts';
 
 const LOG = machineLog('mine');
 const [BEGINS, END] = [20, 40];
@@ -29,12 +30,12 @@ const machine: StateMachine = {
 
 const ENTRIES = Array.from({ length: END }, (_, slot): Entry => {
   if (slot === 0) return open(1);
-  if (slot === BEGINS || slot === 30) return sessionOpening(LOG, clientOf(slot));
+  if (slot === BEGINS || slot === 30) return sessionOpening(clientOf(slot));
   return { ...command(1, 0, slot), payload: Uint8Array.of(slot) } as Entry;
 });
 
 const openOn = (disk: MemoryDisk): Promise<Replica> =>
-  openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => machine, checkpointSlots: 8 });
+  openMemoryReplica(disk, { identity: IDENTITY, machineOf: () => machine, checkpoints: { slots: 8 } });
 
 const slots = (first: number, end: number) => ({
   log: LOG,
@@ -49,11 +50,11 @@ async function leftAt(slot: number): Promise<MemoryDisk> {
   const store = await openOn(disk);
   await applyAll(store, [slots(0, slot)]);
   await store.close();
-  disk.damage((key, value) => (key[0] === KINDS.state ? value.subarray(0, -1) : value));
+  disk.damage((key, value) => (key[0] === KINDS.progress ? value.subarray(0, -5) : value));
   return disk;
 }
 
-const versionOn = (disk: MemoryDisk): unknown => readLogs(disk.rows()).logs.get(LOG)?.sum.version;
+const versionOn = (disk: MemoryDisk): unknown => new LogNumbers(new Rows(disk.rows())).readLogs(8)[0]?.sum.version;
 
 function digestsOf(store: Replica): unknown[] {
   for (const _pause of store.check());
@@ -74,10 +75,7 @@ test('learners that are upgraded at different slots have the same digests, also 
     }
     expect(versions).toEqual([1, 2, 2]);
     const [store, other] = [await openOn(disk), await openOn(new MemoryDisk())];
-    const { header, rows } = store.copyOut(LOG);
-    const copy = other.copyIn(header);
-    await copy.add([...rows]);
-    await copy.finish();
+    await takeCopy(other, copyOf(store, LOG));
     all.push(digestsOf(store), digestsOf(other));
   }
   expect(all).toEqual(new Array<unknown>(6).fill(all[0]));
@@ -102,8 +100,4 @@ test('rows that do not have the old fingerprint get no new one', async () => {
   const store = await openOn(disk);
   await applyAll(store, [slots(BEGINS, END)]);
   expect([...store.stopped()]).toMatchObject([{ slot: BEGINS, isDamaged: true }]);
-});
-
-test('a plain log gets the entry that all versions know', () => {
-  expect(sessionOpening('plain', clientOf(1))).toEqual(open(1));
 });

@@ -5,6 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { Rows } from '../../../shared/replica/rows.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
 import { counters } from '../../../shared/machine/counters.ts';
@@ -15,8 +16,6 @@ import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/m
 import { retention } from '../../../shared/machine/retention.ts';
 import { stores } from '../../../shared/machine/stores.ts';
 import { lastUsed } from '../../../services/learner/serve/machines.ts';
-import { RowBuffer } from '../../../shared/replica/buffer.ts';
-import { KINDS } from '../../../shared/replica/rows.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { endedError } from '../../../shared/replica/damage.ts';
@@ -26,7 +25,7 @@ import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { BALLOT, IDENTITY, batchesOf, clientOf, open, someLog } from './support.ts';
+import { BALLOT, IDENTITY, batchesOf, clientOf, open, someLog, copyOf, takeCopy } from './support.ts';
 import { onEvent, onResult } from '../../support/replica.ts';
 
 const MACHINE_KEY = 6;
@@ -201,7 +200,7 @@ describe('a log with a state machine', () => {
     );
     store = await openWith(disk);
     expect(ask(store, { get: 'visits' })).toMatchObject({ value: 1 });
-    expect(() => ask(store, { get: 'tickets' })).toThrow(/damaged row "tickets" in its state machine/);
+    expect(() => ask(store, { get: 'tickets' })).toThrow(/damaged row: machine "tickets"/);
     expect([...store.stopped()]).toHaveLength(1);
   });
 
@@ -213,24 +212,16 @@ describe('a log with a state machine', () => {
     );
     store.keep('counters', { below: 256 });
     while (store.sweep(100)) await store.save();
-    const source = store.copyOut('counters');
-    const rows = [...source.rows];
+    const { header, rows } = copyOf(store, 'counters');
     expect(rows.filter(({ kind }) => kind === MACHINE_KEY).length).toBeGreaterThan(10);
     for (const missing of rows) {
-      const copy = other.copyIn(source.header);
-      await copy.add(rows.filter((row) => row !== missing));
-      await expect(copy.finish()).rejects.toMatchObject({ code: 'DATA_LOSS' });
-      copy.close();
+      const taken = takeCopy(other, { header, rows: rows.filter((row) => row !== missing) });
+      await expect(taken).rejects.toMatchObject({ code: 'DATA_LOSS' });
     }
     // The sum of these rows is right. So is that of a learner whose damaged tree has stored a key twice.
-    const unordered = other.copyIn(source.header);
-    await expect(unordered.add([...rows.slice(0, -2), ...rows.slice(-2).reverse()])).rejects.toThrow(
-      'twice, or out of order',
-    );
-    unordered.close();
-    const copy = other.copyIn(source.header);
-    await copy.add(rows);
-    await copy.finish();
+    const unordered = [...rows.slice(0, -2), ...rows.slice(-2).reverse()];
+    await expect(takeCopy(other, { header, rows: unordered })).rejects.toThrow('twice, or out of order');
+    await takeCopy(other, { header, rows });
     expect(everything(other)).toEqual(everything(store));
     expect(other.progress('counters')).toMatchObject({ first: 256, next: 301 });
   });
@@ -402,11 +393,12 @@ describe('a log that was ended', () => {
     for (const each of [store, other]) await applyAll(each, entries);
     const copy = other.copyOut('x');
     const into = store.copyIn(copy.header);
-    await into.add([...copy.rows]);
+    into.add([...copy.rows()]);
+    atOnce(store.complete(into));
     await applyAll(store, batches(RETENTION_LOG, [{ end: 'x' }]));
     store.end('x');
-    await expect(into.finish()).rejects.toThrow(/log "x" was ended/);
-    into.close();
+    expect(() => store.adopt(into)).toThrow(/log "x" was ended/);
+    store.abandon(into);
     expect(() => store.copyIn(copy.header)).toThrow(/log "x" was ended/);
     copy.close();
     await applyAll(store, entries);
@@ -502,7 +494,7 @@ describe('the stores', () => {
     );
     expect(list()).toContain('orders');
     disk.damage((key, value) => (Buffer.from(key).includes('orders') ? undefined : value));
-    expect(list).toThrow(/lacks rows of the state machine/);
+    expect(list).toThrow(/lacks rows of its state/);
     expect([...store.stopped()]).toMatchObject([{ log: STORES_LOG, isDamaged: true }]);
   });
 
@@ -643,30 +635,46 @@ describe('an error between the rows of a command and the progress of its log', (
     expect(stopped).toMatchObject([{ log: 'counters', slot: 2, reason: expect.stringContaining('no memory') }]);
   });
 
-  test.each(['machine', 'batch', 'state'] as const)(
-    'saves nothing more if a %s row cannot be written',
-    async (kind) => {
-      const disk = new MemoryDisk();
-      const store = await openWith(disk);
-      const onFailed = jest.fn();
-      onEvent(store, 'failed', ({ error }) => onFailed(error));
-      const put = Reflect.get(RowBuffer.prototype, 'put');
-      jest.spyOn(RowBuffer.prototype, 'put').mockImplementation(function (this: RowBuffer, key, value) {
-        if (key[0] === KINDS[kind]) fail();
-        put.call(this, key, value);
-      });
-      atOnce(store.apply(from(0)[0]!));
-      await expectSoundAfterRestart(store, disk);
-      expect(onFailed.mock.calls).toMatchObject([[{ message: expect.stringContaining('no memory') }]]);
-    },
-  );
+  test('saves nothing more if the entries cannot be written', async () => {
+    const disk = new MemoryDisk();
+    const store = await openWith(disk);
+    const onFailed = jest.fn();
+    onEvent(store, 'failed', ({ error }) => onFailed(error));
+    jest.spyOn(Rows.prototype, 'put').mockImplementation(fail);
+    expect(() => atOnce(store.apply(from(0)[0]!))).toThrow('no memory');
+    await expectSoundAfterRestart(store, disk);
+    expect(onFailed.mock.calls).toMatchObject([[{ message: expect.stringContaining('no memory') }]]);
+  });
+
+  test('leaves no row of a command if there is no memory for one of them', async () => {
+    const apply: StateMachine['apply'] = (command, rows) => {
+      for (const key of ['a', 'b']) rows.set(Buffer.from(key), Buffer.alloc(key === 'a' ? 1 : 12_345));
+      return command;
+    };
+    const other = await openMemoryReplica(new MemoryDisk(), {
+      identity: IDENTITY,
+      machineOf: () => ({ ...failing, apply }),
+    });
+    const allocate = Buffer.allocUnsafe.bind(Buffer);
+    jest.spyOn(Buffer, 'allocUnsafe').mockImplementation((size) => (size === 12_349 ? fail() : allocate(size)));
+    await applyAll(
+      other,
+      from(0).map((batch) => ({ ...batch, log: 'own' })),
+    );
+    atOnce(other.check());
+    expect([...other.stopped()]).toMatchObject([{ log: 'own', slot: 1, isDamaged: false }]);
+  });
 
   test('leaves no row of a session ahead of that progress', async () => {
     const disk = new MemoryDisk();
     const store = await openWith(disk);
-    await applyAll(store, [...from(0), ...batchesOf('x', someLog(20), () => 20)]);
+    await applyAll(store, [...from(0), ...batchesOf('x', someLog(300), () => 210).slice(0, 1)]);
+    await applyAll(
+      store,
+      batchesOf('x', someLog(300), () => 90, 210),
+    );
     jest.spyOn(Sessions.prototype, 'exportSession').mockReturnValueOnce(Uint8Array.of(1)).mockImplementation(fail);
-    expect(() => atOnce(store.saveSessions('x'))).toThrow('no memory');
+    expect(() => store.keep('x', { below: 256 })).toThrow('no memory');
     await expectSoundAfterRestart(store, disk);
   });
 });

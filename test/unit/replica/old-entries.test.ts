@@ -5,11 +5,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
-import { checkSums } from '../../../shared/replica/disk-check.ts';
-import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
+import { KINDS, numberInKey } from '../../../shared/replica/keys.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
-import { EVERYTHING, IDENTITY, batchesOf, clientOf, open } from './support.ts';
+import { EVERYTHING, IDENTITY, batchesOf, clientOf, open, copyOf, takeCopy } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
 const LOG = 'counters';
@@ -31,7 +30,7 @@ const openOn = (disk: MemoryDisk): Promise<Replica> =>
   openMemoryReplica(disk, {
     identity: IDENTITY,
     machineOf: (log) => (log === LOG ? counters() : undefined),
-    checkpointSlots: 16,
+    checkpoints: { slots: 16 },
     saveSlots: 50,
   });
 
@@ -51,10 +50,7 @@ async function damaged(isHit: Hit, { log = LOG, below = 0, isGone = false } = {}
 
 async function copied(from: Replica, log = LOG): Promise<Replica> {
   const to = await openOn(new MemoryDisk());
-  const { header, rows } = from.copyOut(log);
-  const copy = to.copyIn(header);
-  await copy.add([...rows]);
-  await copy.finish();
+  await takeCopy(to, copyOf(from, log));
   return to;
 }
 
@@ -80,7 +76,6 @@ describe('the old entries of a state machine', () => {
     ['two damaged entries', row(KINDS.batch, 0, 70), false, 80],
     ['a missing entry', row(KINDS.batch, 30), true, 40],
     ['a missing first entry', row(KINDS.batch, 0), true, 10],
-    ['a damaged digest', row(KINDS.checkpoint, 2), false, 48],
   ])('are dropped up to %s that the check finds, and that is said once', async (_, isHit, isGone, first) => {
     const store = await damaged(isHit, { isGone });
     const told: unknown[] = [];
@@ -93,34 +88,17 @@ describe('the old entries of a state machine', () => {
   test.each<[string, Hit, (store: Replica) => unknown, number]>([
     ['a read', row(KINDS.batch, 30), (store) => store.read(LOG, 0, EVERYTHING), 40],
     ['a copy of entries', row(KINDS.batch, 30), (store) => store.readBatches(LOG, 0, SLOTS, Infinity), 40],
-    ['a copy of rows', row(KINDS.batch, 30), (store) => [...store.copyOut(LOG).rows], 40],
-    ['a copy of digests', row(KINDS.checkpoint, 2), (store) => [...store.copyOut(LOG).rows], 48],
+    ['a copy of rows', row(KINDS.batch, 30), (store) => copyOf(store, LOG), 40],
   ])('are dropped up to the damage that %s finds, whose caller can try again', async (_, isHit, find, first) => {
     const store = await damaged(isHit);
     expect(() => find(store)).toThrow(expect.objectContaining({ code: 'UNAVAILABLE' }));
     await expectSound(store, first);
   });
 
-  test.each([
-    ['two damaged entries', row(KINDS.batch, 0, 70), 80],
-    ['a damaged digest', row(KINDS.checkpoint, 2), 48],
-    ['the last entry', row(KINDS.batch, 110), Infinity],
-  ])('are judged alike by a check of the checksums alone: %s', async (_, isHit, below) => {
-    const disk = new MemoryDisk();
-    await applyAll(
-      await openOn(disk),
-      batchesOf(LOG, entries.slice(0, SLOTS), () => 10),
-    );
-    const check = (): unknown => [...checkSums(disk.rows(), LOG, 1, 16)];
-    expect(check).not.toThrow();
-    disk.damage((key, value) => (isHit(key) ? Buffer.alloc(0) : value));
-    expect(check).toThrow(expect.objectContaining({ name: 'Damage', below }));
-  });
-
-  test('are dropped up to a damaged digest that another learner asks for', async () => {
+  test('all stay if only an earlier digest is damaged, which is then unknown', async () => {
     const store = await damaged(row(KINDS.checkpoint, 2));
     expect(store.digestAt(LOG, 32)).toBeUndefined();
-    await expectSound(store, 48);
+    await expectSound(store, 0);
   });
 
   test.each<[string, string, Hit]>([

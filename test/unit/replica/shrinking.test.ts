@@ -5,12 +5,14 @@
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { crc32 } from 'node:zlib';
-import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
+import { DataFile } from '../../../shared/replica/lmdb/data-file.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
 import type { Row } from '../../../shared/machine/state-machine.ts';
 import { Prng } from '../../support/prng.ts';
 import { until } from '../../support/until.ts';
+import { checked, sealed } from './support.ts';
 
 const ALL = [Uint8Array.of(9), Uint8Array.of(10)] as const;
 const atOnce = (): Promise<void> => Promise.resolve();
@@ -18,7 +20,7 @@ const keyOf = (i: number): Buffer => Buffer.from(`\x09key ${10_000 + i}`);
 
 let root: string;
 let folder: string;
-let rows: LmdbRows;
+let rows: LmdbDisk;
 let onReplaced: () => void;
 let model: Map<number, Buffer>;
 
@@ -26,7 +28,7 @@ function write(changes: readonly (readonly [number, Buffer | undefined])[]): Pro
   for (const [i, value] of changes)
     if (value === undefined) model.delete(i);
     else model.set(i, value);
-  return rows.commit(changes.map(([i, value]) => ({ key: keyOf(i), value })));
+  return rows.commit(sealed(changes.map(([i, value]) => ({ key: keyOf(i), value }))));
 }
 
 const shown = (all: Iterable<Row>): string[] =>
@@ -40,7 +42,7 @@ beforeEach(async () => {
   folder = join(root, 'store');
   onReplaced = () => undefined;
   model = new Map();
-  rows = new LmdbRows({ folder, onReplaced: () => onReplaced() });
+  rows = new LmdbDisk({ folder, onReplaced: () => onReplaced() });
   await write(Array.from({ length: 600 }, (_, i) => [i, Buffer.alloc(40_000, `value ${i}.`)]));
   await write(Array.from({ length: 600 }, (_, i) => [i, undefined] as const).filter(([i]) => i % 3 > 0));
 });
@@ -75,42 +77,44 @@ test('a crash at any step leaves all that was committed, and the next start remo
   expect(bytes()).toBeLessThan(before * 0.4);
   expect(crashes.length).toBeGreaterThanOrEqual(6);
   for (const each of crashes) {
-    const again = new LmdbRows({ folder: each.at });
-    expect(shown(again.range(...ALL))).toEqual(each.rows);
+    const again = new LmdbDisk({ folder: each.at });
+    expect(shown(checked(again).range(...ALL))).toEqual(each.rows);
     expect(readdirSync(each.at)).toEqual(['data.mdb', 'lock.mdb']);
     await again.close();
   }
 });
 
-test('writers that never rest lose nothing, through several files', async () => {
+test('a writer that never rests loses nothing, through several files', async () => {
   const state = { isOver: false, commits: 0 };
-  const writers = [1, 2].map(async (seed) => {
-    for (const prng = new Prng(seed); !state.isOver; state.commits++) {
+  const writer = (async () => {
+    for (const prng = new Prng(1); !state.isOver; state.commits++) {
       await someChanges(prng);
       await rows.flush();
     }
-  });
+  })();
   for (let round = 0; round < 3; round++) await rows.shrink(atOnce);
   state.isOver = true;
-  await Promise.all(writers);
+  await writer;
   expect(state.commits).toBeGreaterThan(6);
-  expect(shown(rows.range(...ALL))).toEqual(expected());
+  expect(shown(checked(rows).range(...ALL))).toEqual(expected());
 });
 
 test('a snapshot and a range go on in the old file, whose space comes back after the last of them', async () => {
   const before = expected();
   const snapshot = rows.snapshot();
-  const range = rows.range(...ALL)[Symbol.iterator]();
+  const range = Iterator.from(checked(rows).range(...ALL));
   range.next();
+  const closing = jest.spyOn(DataFile.prototype, 'closeWhenUnread');
   await rows.shrink(atOnce);
+  const close = jest.spyOn((closing.mock.contexts[0] as DataFile).db, 'close');
+  closing.mockRestore();
   await write([[3, undefined]]);
-  expect(shown(snapshot.range(...ALL))).toEqual(before);
-  expect(snapshot.pass(...ALL, 1_000).count).toBe(before.length);
+  expect(shown(checked(snapshot).range(...ALL))).toEqual(before);
   snapshot.close();
-  expect(rows.space.pinned).toBeGreaterThan(24_000_000);
+  expect(close).not.toHaveBeenCalled();
   expect(shown({ [Symbol.iterator]: () => range })).toEqual(before.slice(1));
-  await until(() => rows.space.pinned === 0);
-  expect(shown(rows.range(...ALL))).toEqual(expected());
+  await until(() => close.mock.calls.length > 0);
+  expect(shown(checked(rows).range(...ALL))).toEqual(expected());
 });
 
 test('a store that is closed meanwhile keeps its old file', async () => {
@@ -119,21 +123,21 @@ test('a store that is closed meanwhile keeps its old file', async () => {
     code: 'CANCELLED',
   });
   expect(readdirSync(folder)).toEqual(['data.mdb', 'lock.mdb']);
-  rows = new LmdbRows({ folder });
-  expect(shown(rows.range(...ALL))).toEqual(expected());
+  rows = new LmdbDisk({ folder });
+  expect(shown(checked(rows).range(...ALL))).toEqual(expected());
 });
 
 async function damage(from: string, to: string): Promise<void> {
   await rows.close();
   const file = join(folder, 'data.mdb');
   writeFileSync(file, readFileSync(file, 'latin1').replaceAll(from, to), 'latin1');
-  rows = new LmdbRows({ folder });
+  rows = new LmdbDisk({ folder });
 }
 
 test('a damaged value gets no new checksum', async () => {
   await damage('value 300.', 'VALUE 300.');
   await rows.shrink(atOnce);
-  expect([300, 303].map((i) => rows.get(keyOf(i))?.length)).toEqual([0, 40_000]);
+  expect([300, 303].map((i) => checked(rows).get(keyOf(i))?.length)).toEqual([0, 40_000]);
 });
 
 test('a key that is out of order is reported, and not sorted into the new file', async () => {

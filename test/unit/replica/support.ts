@@ -2,6 +2,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { seal } from '../../../shared/replica/checksums.ts';
+import type { CopiedRow, CopyHeader } from '../../../shared/replica/copies.ts';
+import type { Change, DiskView } from '../../../shared/replica/disk.ts';
+import { RowView } from '../../../shared/replica/rows.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -115,3 +119,42 @@ export function digests(store: Replica, log: string): string[] {
   for (let slot = 256; slot <= next; slot += 256) all.push(store.digestAt(log, slot));
   return [...all, store.digestAt(log, next)].map((d) => (d === undefined ? 'none' : Buffer.from(d).toString('hex')));
 }
+
+export interface WholeCopy {
+  readonly header: CopyHeader;
+  readonly rows: readonly CopiedRow[];
+}
+
+export function copyOf(replica: Replica, log: string): WholeCopy {
+  const copy = replica.copyOut(log);
+  try {
+    return { header: copy.header, rows: [...copy.rows()] };
+  } finally {
+    copy.close();
+  }
+}
+
+/** Takes a copy as a learner does, and resolves when it is durable. */
+export async function takeCopy(replica: Replica, { header, rows }: WholeCopy): Promise<void> {
+  const copy = replica.copyIn(header);
+  try {
+    copy.add(rows);
+    atOnce(replica.complete(copy));
+    replica.adopt(copy);
+  } finally {
+    replica.abandon(copy);
+  }
+  await replica.save();
+}
+
+export async function sweepAll(replica: Replica): Promise<void> {
+  while (replica.sweep(1_000)) await replica.save();
+}
+
+/** The changes with their checksums, to be written to a disk behind its replica. */
+export function sealed(changes: readonly Change[]): Change[] {
+  return changes.map(({ key, value }) => ({ key, value: value && seal(key, value) }));
+}
+
+/** The rows of a disk, with their checksums checked. */
+export const checked = (disk: DiskView): RowView => new RowView(disk, []);

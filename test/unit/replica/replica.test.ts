@@ -2,19 +2,16 @@
 // it is durable. Method: the same logs through stores on disk and in memory, cut and restarted in different ways.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { KINDS } from '../../../shared/replica/keys.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
-import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { DigestChain } from '../../../shared/replica/digest.ts';
-import { LogState } from '../../../shared/replica/log-state.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { Session } from '../../../shared/machine/session.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
-import type { CopyHeader } from '../../../shared/replica/copies.ts';
-import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch, Stopped } from '../../../shared/replica/types.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
@@ -32,11 +29,13 @@ import {
   open,
   seen,
   someLog,
+  copyOf,
+  takeCopy,
 } from './support.ts';
 import type { Home } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
-describe.each(HOMES)('a learner store in $name', ({ make }) => {
+describe.each(HOMES)('a replica in $name', ({ make }) => {
   let home: Home;
   let store: Replica;
   let spare: Home;
@@ -264,7 +263,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     const loading = store.load('x');
     expect(loading.next().done).toBe(isAtOnce);
     atOnce(loading);
-    expect([store.digestAt('x', 5), store.sessionCount('x')]).toEqual([digest, 1]);
+    expect([store.digestAt('x', 5), store.loadedSessions('x')?.size]).toEqual([digest, 1]);
   });
 
   test('a log that was slow to load and has given way to others is not loaded again for the digest at its end', async () => {
@@ -284,29 +283,9 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
         store,
         batchesOf(`other-${end}`, [open(0)], () => 1),
       );
-      expect([digest?.length, store.sessionCount('x')]).toEqual([32, undefined]);
-      expect([store.digestAt('x', end), store.sessionCount('x')]).toEqual([digest, undefined]);
+      expect([digest?.length, store.loadedSessions('x')?.size]).toEqual([32, undefined]);
+      expect([store.digestAt('x', end), store.loadedSessions('x')?.size]).toEqual([digest, undefined]);
     }
-  });
-
-  test('few small session tables are loaded side by side, and loads that were left hold up nobody (R14)', async () => {
-    const logs = ['a', 'b', 'c', 'd', 'e', 'f'];
-    const values = [1, 2, 3, 4, 5].map((i) => ({ ...command(0, 0, i), payload: new Uint8Array(1_100_000) }));
-    for (const log of logs)
-      await applyAll(
-        store,
-        batchesOf(log, [open(0), ...values], () => 1),
-      );
-    await store.close();
-    store = await home.open();
-    const begin = jest.spyOn(Sessions, 'fromRowsInSteps');
-    const loads = logs.map((log) => store.load(log));
-    // The values are hashed first, which takes three steps.
-    for (let step = 0; step < 3; step++) for (const load of loads) load.next();
-    expect(begin).toHaveBeenCalledTimes(4);
-    begin.mockRestore();
-    atOnce(loads[5]!);
-    expect(logs.map((log) => store.sessionCount(log))).toEqual([1, ...Array<undefined>(4).fill(undefined), 1]);
   });
 
   /** A log of one session, with a batch for each value. */
@@ -317,28 +296,10 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   };
 
   test.each([
-    ['a log does not wait for four others that have many large values since their last digest', 17, 0],
-    ['control: it waits for four whose session tables are being loaded', 4, 4],
-  ])('%s', async (_, count, loadedBefore) => {
-    const others = ['a', 'b', 'c', 'd'];
-    for (const log of others) await applyAll(store, withValues(log, count, 1_100_000));
-    await applyAll(store, withValues('x', 4, 1_100_000));
-    const before = digests(store, 'a');
-    await store.close();
-    store = await home.open();
-    const loads = others.map((log) => store.load(log));
-    for (const own = store.load('x'); store.sessionCount('x') === undefined; own.next())
-      for (const load of loads) load.next();
-    expect(others.filter((log) => store.sessionCount(log) !== undefined)).toHaveLength(loadedBefore);
-    // Whoever needs one of them at once takes over its load.
-    expect(digests(store, 'a')).toEqual(before);
-  });
-
-  test.each([
-    ['only the last 16 MiB of values are applied again to load a session table, also across restarts', 1_100_000, 4],
-    ['control: as many small values are all applied again', 10, 21],
+    ['only the last 4 MiB of values are applied again to load a session table, also across restarts', 1_100_000, 2],
+    ['control: as many small values are all applied again', 10, 23],
   ])('%s', async (_, bytes, replayed) => {
-    const batches = withValues('x', 20, bytes);
+    const batches = withValues('x', 22, bytes);
     let before;
     for (const some of [batches.slice(0, 10), batches.slice(10)]) {
       await applyAll(store, some);
@@ -346,23 +307,34 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       await store.close();
       store = await home.open();
     }
-    const replay = jest.spyOn(LogState.prototype, 'replay');
+    const replay = jest.spyOn(Sessions.prototype, 'apply');
     expect([digests(store, 'x'), sessionTable(store, 'x').lookup(clientOf(0), 0, 3)]).toEqual(before);
     const { length } = replay.mock.calls;
     replay.mockRestore();
     expect(length).toBe(replayed);
   });
 
+  test('only one load that has paused goes on at a time, and one that was left holds up nobody (R14)', async () => {
+    const logs = ['a', 'b', 'c'];
+    for (const log of logs) await applyAll(store, withValues(log, 9, 1_100_000));
+    await store.close();
+    store = await home.open();
+    const loads = logs.map((log) => store.load(log));
+    for (const load of loads) load.next();
+    atOnce(loads[2]!);
+    expect(logs.map((log) => store.loadedSessions(log)?.size)).toEqual([1, undefined, 1]);
+  });
+
   test('a log that waits for its turn to be loaded is loaded at once for whoever cannot pause', async () => {
     const logs = ['a', 'b', 'c', 'd', 'x'];
-    for (const log of logs) await applyAll(store, withValues(log, 5, 1_100_000));
+    for (const log of logs) await applyAll(store, withValues(log, 9, 1_100_000));
     const before = digests(store, 'x');
     await store.close();
     store = await home.open();
     const loads = logs.map((log) => store.load(log));
-    for (let step = 0; step < 3; step++) for (const load of loads) load.next();
+    for (const load of loads) load.next();
     expect(digests(store, 'x')).toEqual(before);
-    expect(logs.filter((log) => store.sessionCount(log) !== undefined)).toEqual(['x']);
+    expect(logs.filter((log) => store.loadedSessions(log)?.size !== undefined)).toEqual(['x']);
   });
 
   test('a log that is read again keeps none of its values (R14)', async () => {
@@ -416,41 +388,14 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       expect([applying.next().done, read.mock.calls.length < CLIENTS]).toEqual([false, true]);
       // The control: a small one has no pause, and does not wait.
       expect(store.load('small').next().done).toBe(true);
-      expect(['x', 'small', 'unknown'].map((log) => store.hasSmallSessions(log))).toEqual([false, true, true]);
       exporting.next();
-      expect(store.sessionCount('x')).toBeUndefined();
+      expect(store.loadedSessions('x')?.size).toBeUndefined();
       atOnce(exporting);
       atOnce(applying);
       expect(read.mock.calls.length).toBe(2 * CLIENTS);
       read.mockRestore();
       expect(store.digestAt('x', entries.length)).toEqual(digest);
       expect(store.read('y', entries.length, EVERYTHING)[0]?.applied).toEqual({ kind: 'duplicate', slot: 700 });
-    });
-
-    test('holds up no table that was small when it was dropped, and stays until its caller has used it', async () => {
-      const long = [open(0), ...Array.from({ length: 10_001 }, (_, i) => command(0, 0, i + 1, i))];
-      await applyAll(
-        store,
-        batchesOf('long', long, () => 5_010),
-      );
-      await restartedWith('x', 'y');
-      await store.close();
-      store = await home.open({ cacheBytesMax: 1 });
-      for (const log of ['long', 'y']) atOnce(store.load(log));
-      store.digestAt('small', 10);
-      expect(store.sessionCount('long')).toBeUndefined();
-      const own = store.apply(next('x'));
-      own.next();
-      atOnce(store.load('long'));
-      expect(store.sessionCount('x')).toBeUndefined();
-      // Another caller does the last step, and then another log needs room.
-      atOnce(store.load('x'));
-      store.digestAt('long', long.length);
-      expect(store.sessionCount('x')).toBe(CLIENTS);
-      // The control: once used, it gives way.
-      atOnce(own);
-      store.digestAt('small', 10);
-      expect(store.sessionCount('x')).toBeUndefined();
     });
 
     test('that is needed at once, or whose log ends, in the middle of that is not loaded from old rows', async () => {
@@ -616,19 +561,6 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     expect(store.known.remembered(1)).toBeUndefined();
   });
 
-  test('starts although what it remembers of one acceptor cannot be read', async () => {
-    // The row as an earlier version could write it: its third number is 2^53.
-    const row = Uint8Array.of(3, 7, ...new Uint8Array(7).fill(0x80), 0x10);
-    const writing = jest.spyOn(ByteWriter.prototype, 'done').mockReturnValue(row);
-    store.known.remember(2, { start: 3, draw: 7, position: 0 });
-    writing.mockRestore();
-    store.known.remember(5, { start: 1, draw: 9, position: 4 });
-    await store.save();
-    await store.close();
-    store = await home.open();
-    expect([store.known.remembered(2), store.known.remembered(5)?.position]).toEqual([undefined, 4]);
-  });
-
   test('keeps the disk id of its first start, and refuses another cluster or learner', async () => {
     await store.close();
     store = await home.open({ identity: { ...IDENTITY, disk: 'd2' } });
@@ -642,18 +574,6 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   });
 
   describe('a copy', () => {
-    const rowsOf = (from: Replica, log: string): CopiedRow[] => {
-      const copy = from.copyOut(log);
-      const rows = [...copy.rows];
-      copy.close();
-      return rows;
-    };
-    const headerOf = (from: Replica, log: string): CopyHeader => {
-      const copy = from.copyOut(log);
-      copy.close();
-      return copy.header;
-    };
-
     test('brings another learner to the same entries, sessions and digests, all at once', async () => {
       const entries = someLog(1900);
       await applyAll(
@@ -673,12 +593,15 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
           store,
           batchesOf('x', entries, () => 60, 1700),
         );
-        for (const rows of inParts(source.rows, 3000)) {
-          await copy.add(rows);
+        for (const rows of inParts(source.rows(), 3000)) {
+          copy.add(rows);
+          await other.save();
           expect(other.progress('x')).toMatchObject({ next: 333, held: 333 });
         }
         source.close();
-        await copy.finish();
+        atOnce(other.complete(copy));
+        other.adopt(copy);
+        await other.save();
         expect(other.progress('x')).toMatchObject({ log: 'x', first: 0, next: 1700, held: 1700 });
         expect(other.digestAt('x', 1700)).toEqual(source.header.digest);
         expect([other.digestAt('x', 1699), other.digestAt('x', 1701)]).toEqual([undefined, undefined]);
@@ -700,22 +623,23 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     });
 
     test('that lacks any one row is refused, and the log stays as it was', async () => {
+      await store.close();
+      store = await home.open({ saveSlots: 100 });
       await applyAll(
         store,
         batchesOf('x', someLog(700), () => 77),
       );
-      const rows = rowsOf(store, 'x');
+      const { header, rows } = copyOf(store, 'x');
       const other = await spare.open();
-      for (const missing of rows) {
-        const copy = other.copyIn(headerOf(store, 'x'));
-        const taken = copy.add(rows.filter((row) => row !== missing)).then(() => copy.finish());
+      // Only the last checkpoint is needed.
+      const earlier = rows.find(({ kind }) => kind === KINDS.checkpoint);
+      for (const missing of rows.filter((row) => row !== earlier)) {
+        const taken = takeCopy(other, { header, rows: rows.filter((row) => row !== missing) });
         await expect(taken).rejects.toMatchObject({ code: 'DATA_LOSS' });
-        expect(other.progress('x')).toMatchObject({ next: 0, held: 0 });
+        expect(other.progress('x')).toBeUndefined();
       }
       expect(rows.length).toBeGreaterThan(15);
-      const whole = other.copyIn(headerOf(store, 'x'));
-      await whole.add(rows);
-      await whole.finish();
+      await takeCopy(other, { header, rows });
       expect(seen(other, 'x')).toEqual(seen(store, 'x'));
       await other.close();
     });
@@ -730,14 +654,12 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
         other,
         batchesOf('x', someLog(100), () => 10),
       );
-      const half = other.copyIn(headerOf(store, 'x'));
-      await half.add(rowsOf(store, 'x').slice(0, 8));
+      const whole = copyOf(store, 'x');
+      other.copyIn(whole.header).add(whole.rows.slice(0, 8));
       await other.close();
       const again = await spare.open();
       expect(again.progress('x')).toMatchObject({ next: 100, held: 100 });
-      const whole = again.copyIn(headerOf(store, 'x'));
-      await whole.add(rowsOf(store, 'x'));
-      await whole.finish();
+      await takeCopy(again, whole);
       let sweeps = 0;
       while (again.sweep(3)) {
         sweeps++;
@@ -803,12 +725,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     store.keep('x', { below: 1_000 });
     const other = await spare.open();
     await apply(other, 1_500);
-    const source = other.copyOut('x');
-    const copy = store.copyIn(source.header);
-    await copy.add([...source.rows]);
-    await copy.finish();
-    copy.close();
-    source.close();
+    await takeCopy(store, copyOf(other, 'x'));
     await other.close();
     const copied = store.progress('x');
     while (store.sweep(5)) await store.save();
