@@ -73,7 +73,8 @@ function* copyEvents(rows: ReadableRows, live: Generation, marks: readonly Unset
     live.events.append((last = { ...event, ...NO_AUTHOR, operation }));
     live.record(keyToText(event.key), event);
   };
-  let [from, end] = rowKeys.all(KIND.event);
+  const [first, end] = rowKeys.all(KIND.event);
+  let from = first;
   // A mark stands for deletions whose events were not written yet. They take the last places of the mark.
   for (const mark of marks) {
     const firstMissing = rowKeys.event({ revision: mark.revision, sub: mark.sub + mark.settled });

@@ -134,12 +134,17 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
     case 'txn':
       return yield* changeKeys(state, request);
     case 'leaseGrant':
-      return grant(rows, clock, request.value.ID, request.value.TTL);
+      grant(rows, clock, request.value.ID, request.value.TTL);
+      return;
     case 'leaseRevoke':
       yield* revoke(rows, head, request.value.ID, state.answers, state.renewals);
-      return clock.forgetDue();
+      clock.forgetDue();
+      return;
     case 'leaseKeepAlive':
-      if (state.version < RENEWALS_VERSION) return renewInRow(rows, clock, request.value.ID);
+      if (state.version < RENEWALS_VERSION) {
+        renewInRow(rows, clock, request.value.ID);
+        return;
+      }
       return yield* renew(rows, clock, state.renewals, packIds([request.value.ID]));
     case 'renew':
       // Its work is bounded by its size, and a lease may end if its renewal is put off.
@@ -150,7 +155,8 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       state.work.commit();
       if (head.marks.length > 0) yield* settle(rows, head);
       else sweep(rows, head, request.value.events);
-      return clearIdle(state.all, head);
+      clearIdle(state.all, head);
+      return;
     case 'install':
       state.access = undefined;
       // Each bank has leases of its own.
@@ -160,17 +166,22 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
     case 'alarm':
       if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)
         throw new Refusal('too many requests');
-      return alarm(rows, head, request.value);
+      alarm(rows, head, request.value);
+      return;
     case 'noSpace': {
       const value = { action: AlarmRequest_AlarmAction.ACTIVATE, memberID: request.value, alarm: AlarmType.NOSPACE };
-      return alarm(rows, head, value);
+      alarm(rows, head, value);
+      return;
     }
     case 'begin':
-      return begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax), state.version);
+      begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax), state.version);
+      return;
     case 'publish':
-      return setMember(rows, request.value);
+      setMember(rows, request.value);
+      return;
     case 'memberStart':
-      return startMember(rows, request.value);
+      startMember(rows, request.value);
+      return;
     default:
       // It may be about rights.
       state.access = undefined;

@@ -72,6 +72,20 @@ test.each([
   expect(heard).toEqual(times(2_500, keyOf));
 });
 
+test('a put and its deletion in one revision both stay for watches, until a compaction has passed that revision', () => {
+  const store = filled(3);
+  const inner = (each: object): object => op('requestTxn', { success: [each] });
+  const success = [inner(op('requestPut', { key: utf8('kz') })), inner(op('requestDeleteRange', ALL))];
+  const revision = Number(store.run(requestOf('txn', { success }).request).revision);
+  store.compact(revision);
+  store.sweepAll();
+  expect([...store.state.live.events.runs(revision)].map(({ count }) => count)).toEqual([1, 4]);
+  store.compact(store.put('z', '').revision);
+  store.sweepAll();
+  store.restart();
+  expect([store.all(), store.bytes]).toEqual([['z='], 1]);
+});
+
 describe('many requests of middle size', () => {
   const deletions = times(10, (at) => ({ key: utf8(keyOf(400 * at)), rangeEnd: utf8(keyOf(400 * (at + 1))) }));
 

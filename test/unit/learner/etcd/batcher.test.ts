@@ -100,7 +100,7 @@ test('64 writers of 1 MiB wait and are all done, while a renewal passes them', a
 });
 
 test('an answer that fails while its command still waits is not an unhandled rejection', async () => {
-  const confirmed = Promise.withResolvers<void>();
+  const confirmed = Promise.withResolvers<undefined>();
   const batcher = new Batcher({
     ports: { clock: new ManualClock(), soon: queueMicrotask },
     propose: (_requests, _operations, onApplied) => {
@@ -114,7 +114,7 @@ test('an answer that fails while its command still waits is not an unhandled rej
   await nextTick();
   expect(handlers).toHaveBeenCalled();
   failed.reject(new Refusal('too many requests'));
-  confirmed.resolve();
+  confirmed.resolve(undefined);
   await expect(answer).rejects.toThrow('too many requests');
 });
 
