@@ -181,6 +181,10 @@ export class Agreement {
     if (learner === this.#self) this.#comparedOf(log).copiedBelow = next;
   }
 
+  isCopy(learner: number, log: string): boolean {
+    return (this.#logs.get(log)?.reports.get(learner)?.source ?? 0) !== 0;
+  }
+
   /**
    * Whether it no longer matters where this learner's copy came from: all other learners have the same state, or a majority of learners
    * that are no copies. The source alone is never enough, and neither is a digest that covers only a part of the copy.
@@ -193,7 +197,12 @@ export class Agreement {
   }
 
   #comparedOf(log: string): Compared {
-    return this.#logs.getOrInsertComputed(log, () => ({ agreed: 0, reports: new Map(), heldByUnlisted: 0, copiedBelow: 0 }));
+    return this.#logs.getOrInsertComputed(log, () => ({
+      agreed: 0,
+      reports: new Map(),
+      heldByUnlisted: 0,
+      copiedBelow: 0,
+    }));
   }
 
   #reportOf(learner: number, log: string): Report {
