@@ -33,8 +33,8 @@ test('a sort of long values pauses while it compares, and has less to do for a s
   expect(pauses(store, 1n)).toBeLessThan(10);
 });
 
-test('control: a sort of a few short values does not pause', () => {
-  expect(pauses(filled(64, 0).store, 0n)).toBe(0);
+test('control: a sort of a few short values pauses only once, between finding them and answering', () => {
+  expect(pauses(filled(64, 0).store, 0n)).toBe(1);
 });
 
 test.each([0, 1, 2, 7, 64, 101])('%i values come in order, and equal ones in the order of their keys', (count) => {
