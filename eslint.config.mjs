@@ -53,7 +53,12 @@ const SOCKET_FREE = [
   'shared/{base,paxos,membership,machine,replica,kv,trace,reconfiguration}/**/*.ts',
   'services/{acceptor,proposer,learner}/**/*.ts',
 ];
-const PLUGS = ['shared/replica/{lmdb,upgrade}/**', 'services/*/{main,config,metrics}.ts', 'services/**/grpc/**'];
+const PLUGS = [
+  'shared/base/btree.ts',
+  'shared/replica/{lmdb,upgrade}/**',
+  'services/*/{main,config,metrics}.ts',
+  'services/**/grpc/**',
+];
 
 export default defineConfig(
   globalIgnores([
@@ -114,7 +119,7 @@ export default defineConfig(
     rules: { 'no-restricted-imports': ['error', { patterns: [{ regex: '^[^.]', message: RELATIVE_ONLY }] }] },
   },
   {
-    files: ['shared/journal/**/*.ts', 'shared/base/sha256.ts'],
+    files: ['shared/journal/**/*.ts', 'shared/base/sha256.ts', 'shared/replica/checksums.ts'],
     rules: {
       // crc32 and SHA-256 are pure functions, and Node has them at the speed of memory.
       'no-restricted-imports': [

@@ -24,7 +24,6 @@ import { LeaseClock } from './lease-clock.ts';
 import { checkDeletions, checkLonePut, Limits } from './limits.ts';
 import { Reader } from './reader.ts';
 import type { StoreState } from './state.ts';
-import { Pace } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { chooseBranch, flatten, runOperations } from './txn.ts';
 import type { Branch } from './txn.ts';
@@ -70,7 +69,6 @@ export function* applyCommand(store: StoreState, command: Command, lastRevision 
   const context: Context = { store, clock, unixMs: Number(command.unixMs) };
   if (command.sweep > 0) sweep(store, command.sweep);
   const results: (Result | Refusal)[] = [];
-  const pace = new Pace();
   for (const request of command.requests) {
     if (head.revision >= lastRevision) break;
     try {
@@ -82,7 +80,7 @@ export function* applyCommand(store: StoreState, command: Command, lastRevision 
       if (!(error instanceof Refusal)) throw error;
       results.push(error);
     }
-    if (pace.isPauseAfter(0, 2)) yield;
+    if (store.pace.isPauseAfter(0, 2)) yield;
   }
   // Leases end after the requests, so that a renewal in the same command is in time.
   store.live.leases.save();
@@ -222,12 +220,10 @@ function* endLease(store: StoreState, id: bigint, author: Author): Steps<void> {
 }
 
 function* expireLeases({ store, unixMs }: Context, lastRevision: number): Steps<void> {
-  const pace = new Pace();
   for (const id of store.live.leases.endedBy(store.head.clock)) {
     if (store.head.revision >= lastRevision) break;
-    const keys = store.live.leases.countKeys(id);
     yield* endLease(store, id, { ...NO_AUTHOR, unixMs });
-    if (pace.isPauseAfter(0, 1 + keys)) yield;
+    if (store.pace.isPauseAfter(0)) yield;
   }
   store.live.leases.save();
 }

@@ -49,9 +49,9 @@ function sweepHistory({ head, live }: StoreState, count: number): void {
 
 /** Removes the event that this one has replaced, and returns its size. A deletion also removes itself, and its key from the index. */
 function sweepBehind({ events, index }: Generation, event: Event, compacted: number): number {
-  const replaced = events.find(event.before);
+  // A watch may begin at the very revision of the compaction, and must still see all its events, even two of one key.
+  const replaced = event.before.revision === compacted ? undefined : events.find(event.before);
   if (replaced !== undefined) events.remove(replaced, replaced.key.length + replaced.size);
-  // A watch may begin at the very revision of the compaction, and must still see its deletions.
   if (event.version === 0 && event.revision < compacted) {
     events.remove(event, event.key.length);
     const key = keyToText(event.key);

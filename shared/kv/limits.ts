@@ -38,6 +38,7 @@ export class Limits {
   }
 
   readonly look = (valueBytes: number): void => {
+    this.#store.pace.add(valueBytes);
     this.#looked += 1 + Math.floor(valueBytes / LOOKED_BYTES);
     if (this.#looked > LOOKED_MAX) throw new Refusal('request is too large');
   };
@@ -52,7 +53,10 @@ export class Limits {
     for (const { key, prevKv, ignoreValue } of puts)
       if (prevKv || ignoreValue)
         this.#answer(KEY_VALUE_BYTES + key.length + (this.#store.live.newest(keyToText(key))?.size ?? 0));
-    for (const range of ranges) yield* this.#checkRange(range);
+    for (const range of ranges) {
+      yield* this.#checkRange(range);
+      if (this.#store.pace.isPauseAfter(0)) yield;
+    }
     if (deletions.length > 0) yield* checkDeletions(this.#store, deletions);
     requireRoomOnLeases(this.#store, puts);
   }

@@ -6,6 +6,9 @@ import { keyRangeOf } from './bounds.ts';
 import type { Found, Pages, Reader } from './reader.ts';
 import { PAGE, Pace } from './steps.ts';
 
+/** A comparison of two values counts as this many bytes of work, beside those that it reads. */
+const COMPARISON_BYTES = 64;
+
 export interface Summary {
   /** How many keys the range has, whatever the filters and the limit. */
   readonly count: number;
@@ -101,7 +104,7 @@ function* sortByValue(all: Valued[], sign: number, limit: number, pace: Pace): P
   let [l, r] = [0, 0];
   for (let [a, b] = [left[0], right[0]]; a && b && merged.length < limit; [a, b] = [left[l], right[r]]) {
     merged.push((sign * compareBytes(a.value, b.value) <= 0 ? left[l++] : right[r++]) as Valued);
-    if (pace.isPauseAfter(Math.min(a.value.length, b.value.length))) yield [];
+    if (pace.isPauseAfter(COMPARISON_BYTES + Math.min(a.value.length, b.value.length), 0)) yield [];
   }
   return merged.concat(left.slice(l), right.slice(r)).slice(0, limit);
 }

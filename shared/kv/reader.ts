@@ -137,6 +137,6 @@ export function* eachKey<Summary>(pages: Pages<Summary>, visit: (found: Found) =
     if (step.done === true) return step.value;
     for (const found of step.value) visit(found);
     // Most ranges have one page, and need no pause.
-    if (!isFirst || step.value.length >= PAGE) yield;
+    if (!isFirst || step.value === NO_KEYS || step.value.length >= PAGE) yield;
   }
 }

@@ -9,6 +9,7 @@ import type { Head } from './head.ts';
 import { Members } from './members.ts';
 import { COMMON, END_OF_ROWS, generationIn, KIND, kindIn, rowKey } from './rows.ts';
 import type { StoreRows } from './rows.ts';
+import { Pace } from './steps.ts';
 
 /** How far the installs of a store have come. */
 export interface Installs {
@@ -37,6 +38,8 @@ export class StoreState {
   readonly rows: StoreRows;
   readonly members: Members;
   readonly counts = new RemainingCounts();
+  /** All work of applying commands counts towards the same pauses, because a command may hold many requests of middle size. */
+  readonly pace = new Pace();
   head: Head = newHead();
   /** What clients see. */
   live: Generation;

@@ -12,8 +12,13 @@ const PAUSE_BYTES = 1024 * 1024;
 export class Pace {
   #bytes = 0;
 
-  isPauseAfter(bytes: number, rows = 1): boolean {
+  /** Counts work at a place that cannot pause. */
+  add(bytes: number, rows = 1): void {
     this.#bytes += bytes + (rows * PAUSE_BYTES) / PAGE;
+  }
+
+  isPauseAfter(bytes: number, rows = 1): boolean {
+    this.add(bytes, rows);
     if (this.#bytes < PAUSE_BYTES) return false;
     this.#bytes = 0;
     return true;

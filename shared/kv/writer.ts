@@ -7,7 +7,7 @@ import { keyToBytes, keyToText } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import type { Author, Event } from './events.ts';
 import type { StoreState } from './state.ts';
-import { PAGE, Pace } from './steps.ts';
+import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 
 const NO_VALUE = new Uint8Array(0);
@@ -47,7 +47,6 @@ export class Writer {
 
   *deleteRange({ from, below }: KeyRange): Steps<void> {
     const { index } = this.#store.live;
-    const pace = new Pace();
     for (let next: string | undefined = from; next !== undefined;) {
       const page: [key: string, entry: number][] = [];
       next = index.scan({ from: next, below }, PAGE, (key, entry) => {
@@ -55,7 +54,7 @@ export class Writer {
       });
       for (const [key, entry] of page) {
         this.#delete(key, entry);
-        if (pace.isPauseAfter(key.length)) yield;
+        if (this.#store.pace.isPauseAfter(0, 0)) yield;
       }
       if (next !== undefined) yield;
     }
@@ -64,10 +63,9 @@ export class Writer {
 
   *deleteKeysOf(lease: bigint): Steps<void> {
     const { index, leases } = this.#store.live;
-    const pace = new Pace();
     for (const key of leases.keysOf(lease)) {
       this.#delete(key, index.claim(key));
-      if (pace.isPauseAfter(key.length)) yield;
+      if (this.#store.pace.isPauseAfter(0, 0)) yield;
     }
     this.#operation++;
   }
@@ -100,6 +98,7 @@ export class Writer {
     this.#store.isChanging = true;
     live.events.append(event);
     live.record(key, event, entry);
+    this.#store.pace.add(key.length + event.size);
     this.changes++;
   }
 }

@@ -65,7 +65,7 @@ export class LearnerCluster {
       onFatal: (reason) => this.fatals.push(reason),
       onRefused: (reason) => this.refusals.push(reason),
       ...(this.clock === undefined ? {} : { clock: this.clock }),
-      ...(store === undefined ? {} : { store }),
+      ...(store === undefined ? {} : { replica: store }),
     });
     this.#learners.set(id, learner);
     return learner;

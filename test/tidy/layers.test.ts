@@ -26,7 +26,7 @@ const BELOW: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
 
 /** What a room may import from outside the repository. Rooms that are missing may import anything that is installed. */
 const OUTSIDE: Readonly<Record<string, RegExp>> = {
-  base: /^node:crypto$/,
+  base: /^node:crypto$|^sorted-btree$/,
   paxos: /^$/,
   machine: /^$/,
   membership: /^$/,

@@ -147,14 +147,16 @@ export class Batcher {
     try {
       const operations = batch.reduce((sum, each) => sum + each.operations, 0);
       await this.#store.propose(batch, operations, ({ results, reader }) => {
-        for (const [at, result] of results.entries())
-          answers.push(result instanceof Refusal ? result : (batch[at] as Pending).answer(result, reader));
+        for (const [at, result] of results.entries()) {
+          const answer = result instanceof Refusal ? result : (batch[at] as Pending).answer(result, reader);
+          // An answer may fail before `propose` returns, which would count as an unhandled rejection.
+          if (answer instanceof Promise) answer.catch(() => undefined);
+          answers.push(answer);
+        }
       });
       for (const [at, { resolve, reject }] of batch.entries())
         (answers[at] instanceof Refusal ? reject : resolve)(answers[at]);
     } catch (error) {
-      // The command was applied, but the store turned out to be deleted. Nobody waits for the answers that were begun.
-      void Promise.allSettled(answers);
       for (const { reject } of batch) reject(error);
     }
     this.#inFlight--;

@@ -411,7 +411,7 @@ function toSent(events: readonly Event[], state: StoreState | undefined): SentEv
     const history =
       state !== undefined && state.head.compacted < revision && version !== 1 ? state.live.events : undefined;
     let previous = history?.require(event.before);
-    // Before 0.3.0, one revision could change a key twice.
+    // Nested transactions can change a key twice in one revision.
     while (previous?.revision === revision)
       previous = previous.version === 1 ? undefined : history?.require(previous.before);
     const type = version === 0 ? Event_EventType.DELETE : Event_EventType.PUT;

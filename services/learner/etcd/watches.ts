@@ -3,7 +3,8 @@
  * on the scheduler, until it has caught up. A watch whose client does not read falls behind, and is then no more than
  * its next revision (R14).
  */
-import { isWithin, overlap } from '../../../shared/kv/bounds.ts';
+import { compareBytes } from '../../../shared/base/batch.ts';
+import { overlap } from '../../../shared/kv/bounds.ts';
 import type { Bounds } from '../../../shared/kv/bounds.ts';
 import type { Event, Events, Run } from '../../../shared/kv/events.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
@@ -421,7 +422,7 @@ function* eventsOf(events: () => Events, items: readonly (Event | Run)[], bounds
     else
       for (let sub = events().firstFrom(item, bounds.from); sub < item.sub + item.count; sub++) {
         const event = events().require({ revision: item.revision, sub });
-        if (!isWithin(bounds, event.key)) break;
+        if (bounds.below !== undefined && compareBytes(event.key, bounds.below) >= 0) break;
         yield event;
       }
 }

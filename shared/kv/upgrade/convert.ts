@@ -8,7 +8,7 @@ import type { ReadableRows } from '../../machine/state-machine.ts';
 import { Role, User } from '../../wire/gen-store/etcd/auth.ts';
 import { AlarmRequest_AlarmAction } from '../../wire/gen-store/etcd/rpc.ts';
 import { keyToBytes, keyToText } from '../bounds.ts';
-import { isBefore, NO_AUTHOR } from '../events.ts';
+import { NO_AUTHOR } from '../events.ts';
 import type { Event } from '../events.ts';
 import type { Generation } from '../generation.ts';
 import { INDEX_BYTES_PER_KEY } from '../key-index.ts';
@@ -18,13 +18,14 @@ import { PAGE } from '../steps.ts';
 import type { Steps } from '../steps.ts';
 import { liveRows } from './banks.ts';
 import { readHead } from './head.ts';
-import type { Unsettled } from './head.ts';
 import { alarmsOf } from './machine.ts';
+import { marksOf } from './marks.ts';
 import { membersOf, namedLeader } from './members.ts';
 import { eachRow } from './reading.ts';
 import { deadlines } from './renewals.ts';
 import { readRights } from './rights.ts';
 import { idIn, KIND, readEvent, readLease, rowKeys } from './rows.ts';
+import type { Mark } from './rows.ts';
 
 /** What the converted store will need, at an estimate. */
 export function* measure(all: ReadableRows): Steps<{ readonly indexBytes: number; readonly diskBytes: number }> {
@@ -48,7 +49,7 @@ export function* convert(all: ReadableRows, store: StoreState): Steps<void> {
   const rows = liveRows(all);
   const { revision, compacted, round, clock, stepMax, unmoved, marks } = readHead(all);
   Object.assign(store.head, { revision, compacted, round, clock, stepMax, unmoved });
-  yield* copyEvents(rows, store.live, marks);
+  yield* copyEvents(rows, store.live, [...marksOf(rows, 0, revision)], marks);
   yield* copyLeases(rows, store.live);
   const [roles, users]: [Role[], User[]] = [[], []];
   yield* eachRow(rows, rowKeys.all(KIND.role), ({ value }) => roles.push(Role.decode(value)));
@@ -64,32 +65,42 @@ export function* convert(all: ReadableRows, store: StoreState): Steps<void> {
   store.saveInstalls();
 }
 
-function* copyEvents(rows: ReadableRows, live: Generation, marks: readonly Unsettled[]): Steps<void> {
+function* copyEvents(
+  rows: ReadableRows,
+  live: Generation,
+  marks: readonly Mark[],
+  unsettled: readonly Mark[],
+): Steps<void> {
   let last: Event | undefined;
-  const append = (event: Omit<Event, 'unixMs' | 'user' | 'operation'>): void => {
+  const append = (event: Omit<Event, 'unixMs' | 'user' | 'operation' | 'before'>): void => {
     // The old layout did not record operations. Deletions whose keys ascend count as one, which is all that readers rely on.
     const isSame = last?.version === 0 && event.version === 0 && compareBytes(last.key, event.key) < 0;
     const operation = last?.revision === event.revision ? last.operation + Number(!isSame) : 0;
-    live.events.append((last = { ...event, ...NO_AUTHOR, operation }));
-    live.record(keyToText(event.key), event);
+    const key = keyToText(event.key);
+    const entry = live.index.claim(key);
+    // The deletions of a mark get new places, so the index knows the previous event, and the old row may not.
+    live.events.append((last = { ...event, ...NO_AUTHOR, operation, before: live.index.stateOf(entry) }));
+    live.record(key, event, entry);
   };
-  const [first, end] = rowKeys.all(KIND.event);
-  let from = first;
-  // A mark stands for deletions whose events were not written yet. They take the last places of the mark.
+  let [from, end] = rowKeys.all(KIND.event);
+  // Watches got the deletions of a mark in the order of their keys. Their rows have another order, and some may not be written yet.
   for (const mark of marks) {
-    const firstMissing = rowKeys.event({ revision: mark.revision, sub: mark.sub + mark.settled });
-    yield* eachRow(rows, [from, firstMissing], ({ value }) => append(readEvent(value)));
-    let sub = mark.sub + mark.settled;
-    for (let next: string | undefined = keyToText(mark.from); next !== undefined; yield)
-      next = live.index.scan({ from: next, below: keyToText(mark.below) }, PAGE, (key, entry) => {
-        const before = live.index.stateOf(entry);
-        if (before.version === 0 || !isBefore(before, mark) || (mark.lease !== 0n && mark.lease !== before.lease))
-          return;
-        const deleted = { create: 0, version: 0, lease: 0n, size: 0, value: new Uint8Array(0) };
-        append({ ...deleted, revision: mark.revision, sub: sub++, key: keyToBytes(key), before });
-      });
-    if (sub !== mark.sub + mark.count) throw new Error(`the deletion at revision ${mark.revision} lacks keys`);
-    from = firstMissing;
+    yield* eachRow(rows, [from, rowKeys.event(mark)], ({ value }) => append(readEvent(value)));
+    from = rowKeys.event({ revision: mark.revision, sub: mark.sub + mark.count });
+    const keys: string[] = [];
+    if (unsettled.some(({ revision, sub }) => revision === mark.revision && sub === mark.sub)) {
+      for (let next: string | undefined = keyToText(mark.from); next !== undefined; yield)
+        next = live.index.scan({ from: next, below: keyToText(mark.below) }, PAGE, (key, entry) => {
+          const { version, lease } = live.index.stateOf(entry);
+          if (version > 0 && (mark.lease === 0n || mark.lease === lease)) keys.push(key);
+        });
+      if (keys.length !== mark.count) throw new Error(`the deletion at revision ${mark.revision} lacks keys`);
+    } else yield* eachRow(rows, [rowKeys.event(mark), from], ({ value }) => keys.push(keyToText(readEvent(value).key)));
+    const deleted = { revision: mark.revision, create: 0, version: 0, lease: 0n, size: 0, value: new Uint8Array(0) };
+    for (const [at, key] of keys.sort().entries()) {
+      append({ ...deleted, sub: mark.sub + at, key: keyToBytes(key) });
+      if (at % PAGE === PAGE - 1) yield;
+    }
   }
   yield* eachRow(rows, [from, end], ({ value }) => append(readEvent(value)));
 }
