@@ -120,15 +120,21 @@ export class Copier {
   async #copy(log: FollowedLog, attempts: CopyAttempts, learner: number): Promise<Outcome> {
     const question = this.#questionAbout(log.name);
     const copy = (attempts.running = this.#ports.copy(learner, question));
-    const lacks = (): void => void (copy.isUnconfirmed !== true && attempts.lacking.set(learner, question));
+    const lacks = (): void => {
+      if (copy.isUnconfirmed !== true) attempts.lacking.set(learner, question);
+    };
+    /** Where that learner's sound copy of a log ends that is damaged here. */
+    let soundBelow: number | undefined;
     try {
       const parts = new Parts(copy, this.#node.newHash());
       const header = await parts.header(log.name, question.from);
       const hasRows = header.layout > 0;
+      if (question.whole && hasRows) soundBelow = header.to;
       // The learner's own words decide, because what it gives is applied here only later.
-      if (header.to > question.from || (question.whole && hasRows)) attempts.lacking.delete(learner);
+      if (header.to > question.from || soundBelow !== undefined) attempts.lacking.delete(learner);
       else if (!hasRows) lacks();
-      if (header.to < question.from) throw endsTooEarly(question, header.to, hasRows, copy);
+      if (header.to < question.from)
+        throw new SynodError('OUT_OF_RANGE', `log "${log.name}" ends before slot ${header.to} at ${copy.from}`);
       if (hasRows) await takeRows(this.#node, log, header, parts, learner);
       else await takeBatches(this.#node, log, parts);
       attempts.failures = 0;
@@ -136,14 +142,15 @@ export class Copier {
       this.#slow.delete(learner);
       return hasRows ? 'snapshot' : 'chosen';
     } catch (error) {
-      if (error instanceof SynodError && LACKING.has(error.code)) lacks();
+      const code = error instanceof SynodError ? error.code : '';
+      if (code === 'OUT_OF_RANGE' && soundBelow !== undefined) throw behindError(log.name, soundBelow, copy);
+      if (LACKING.has(code)) lacks();
       throw error;
     }
   }
 }
 
-function endsTooEarly({ log, whole }: CopyQuestion, end: number, hasRows: boolean, { from }: Copy): SynodError {
-  if (!whole || !hasRows) return new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${end} at ${from}`);
+function behindError(log: string, end: number, { from }: Copy): SynodError {
   return new SynodError(
     'UNAVAILABLE',
     `${from} has log "${log}" without damage, but only below slot ${end}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/run/alerts.md#synodlogstopped`,

@@ -21,13 +21,21 @@ type Giver = Pick<Taker, 'replica' | 'followed' | 'scheduler' | 'copyLimits' | '
   readonly missing: { isLost(log: string): boolean };
 };
 
+/** The reader of a copy needs the entries of its log from `slot` on. */
+interface Need {
+  readonly log: string;
+  readonly slot: number;
+  /** Where the copy has ended, if it was one of batches. */
+  end?: number;
+}
+
 const SERVED_MAX = 8;
 
 export class CopySource {
   readonly #node: Giver;
   readonly #clock: Clock;
   /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
-  readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
+  readonly #needed = new Map<Need, number>();
   /** The copies that are being given; for those of rows, with their snapshots. */
   readonly #open = new Map<CopyRequest, CopyOut | undefined>();
 
@@ -67,7 +75,10 @@ export class CopySource {
     const { next = 0 } = replica.progress(log) ?? {};
     const stopped = followed.stopOf(log);
     this.#requireGivable(given, next, stopped, areRows);
-    const need = { log, slot: areRows ? next : from };
+    // A reader that goes on where its last batches ended has all of them. Otherwise a backup would always keep the last `STALL_MS` of entries.
+    const last = this.#needed.keys().find((each) => each.log === log && each.end === from);
+    if (last !== undefined) this.#needed.delete(last);
+    const need: Need = { log, slot: areRows ? next : from };
     try {
       const copy = areRows ? replica.copyOut(log) : undefined;
       this.#open.set(given, copy);
@@ -75,6 +86,7 @@ export class CopySource {
         ? this.#rows(given, copy)
         : this.#batches(log, from, Math.min(next, stopped?.slot ?? Infinity))) {
         if (replica.hasMachine(log)) this.#needed.set(need, this.#clock.now() + STALL_MS);
+        if (part.$case === 'end' && !areRows) need.end = next;
         yield part;
       }
     } finally {

@@ -154,5 +154,5 @@ export class Data {
   }
 }
 
-/** The heap of the smallest deployment. A replica's commands should not be stopped below it. */
+/** The heap of the smallest deployment. Commands of state machines should not be stopped below it. */
 const COMMAND_BYTES_MIN = 320 * 1024 * 1024;

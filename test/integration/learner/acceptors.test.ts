@@ -90,7 +90,7 @@ test('what acceptors vote for is learned, read, reported as held, and trimmed on
     const message = accept(1, first, [], { log: 'x', batch: Batch.of(entries), watermark: first });
     for (const connection of connections) await callAccept(connection, message, header);
   }
-  await until(() => learners.every(({ store }) => store.progress('x')?.held === 600));
+  await until(() => learners.every(({ replica }) => replica.progress('x')?.held === 600));
 
   const [learner] = learners;
   if (learner === undefined) throw new Error('a learner is needed');

@@ -11,7 +11,7 @@ test('calls wait while it is alone, are sent on while another one is there, and 
   cluster = await LearnerCluster.start(2);
   // Slot 0 is missing.
   cluster.vote(storeLog(1), 1, [noOp()]);
-  const { stores, store } = await cluster.startLearner(1, {
+  const { stores, replica } = await cluster.startLearner(1, {
     'etcd.listen': [{ scheme: undefined, host: '127.0.0.1', port: 0 }],
   });
   const get = async (headers = {}): Promise<unknown> => {
@@ -25,6 +25,6 @@ test('calls wait while it is alone, are sent on while another one is there, and 
   expect(await get()).toMatchObject(sentOn);
 
   cluster.vote(storeLog(1), 0, [noOp()]);
-  await until(() => store.progress(storeLog(1))?.next === 2);
+  await until(() => replica.progress(storeLog(1))?.next === 2);
   expect(await get()).toHaveProperty('header.revision');
 });

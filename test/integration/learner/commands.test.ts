@@ -13,7 +13,7 @@ test('commands go on when the proposers are killed one after the other, and each
   const values: number[] = [];
   const add = async (): Promise<void> => {
     const { result } = await log.execute(encodeJson({ add: 'x', by: 1 }), { timeoutMs: 30_000 });
-    values.push((decodeJson(result) as { value: number }).value);
+    values.push((decodeJson(result as Uint8Array) as { value: number }).value);
   };
   await add();
   const ids = [...cluster.proposers.keys()];

@@ -6,7 +6,7 @@ import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
 import { StoreServer } from '../../../services/learner/etcd/grpc/server.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { MissingLogs } from '../../../services/learner/copy/missing.ts';
-import { StoppedLogs } from '../../../services/learner/stopped.ts';
+import { FollowedLogs } from '../../../services/learner/followed-logs.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
@@ -91,11 +91,11 @@ test('a learner that serves no store ends the log of a deleted one, too', async 
   await cluster.stopLearner();
   await cluster.startLearner(SERVING);
   expect(await store('create')).toBe(0);
-  await until(() => cluster.learner.store.progress(log) !== undefined);
+  await until(() => cluster.learner.replica.progress(log) !== undefined);
   await cluster.stopLearner();
   await cluster.startLearner();
   expect(await store('delete')).toBe(0);
-  await until(() => cluster.learner.store.isEnded(log));
+  await until(() => cluster.learner.replica.isEnded(log));
 });
 
 test('the log of a deleted store is ended also if the learner only lacks it', async () => {
@@ -103,7 +103,7 @@ test('the log of a deleted store is ended also if the learner only lacks it', as
   // Nobody serves the store, so nothing is written to its log.
   expect([await store('create'), await store('delete')]).toEqual([0, 0]);
   jest.spyOn(MissingLogs.prototype, 'all').mockReturnValue([storeLog(2)]);
-  await until(() => cluster.learner.store.isEnded(storeLog(2)));
+  await until(() => cluster.learner.replica.isEnded(storeLog(2)));
 });
 
 test('stores open and close while the log of a deleted one cannot be ended', async () => {
@@ -118,7 +118,7 @@ test('stores open and close while the log of a deleted one cannot be ended', asy
   const served = (): string =>
     cluster.learner.stores.places.flatMap(({ number, url }) => (url === '' ? [] : number)).join();
   expect(await store('create')).toBe(0);
-  await until(() => served() === '1,2' && cluster.learner.store.progress(storeLog(2)) !== undefined);
+  await until(() => served() === '1,2' && cluster.learner.replica.progress(storeLog(2)) !== undefined);
   expect(await store('delete')).toBe(0);
   await until(() => ends > 0);
   expect(await store('create', 'next')).toBe(0);
@@ -135,9 +135,9 @@ test('a store that is half full is compacted by its known limits, but only if no
   expect(await store('create', 'two', '--keep-time', '1s')).toBe(0);
   await until(() => cluster.learner.stores.places[1]?.url !== undefined && cluster.learner.stores.places[1].url !== '');
   const { node } = (limited.mock.contexts as StoreServer[]).find(({ entry }) => entry.name === 'two')!;
-  const { of } = StoppedLogs.prototype;
-  jest.spyOn(StoppedLogs.prototype, 'of').mockImplementation(function (this: StoppedLogs, log) {
-    return log === STORES_LOG ? { log, slot: 0, reason: 'damaged' } : of.call(this, log);
+  const { stopOf } = FollowedLogs.prototype;
+  jest.spyOn(FollowedLogs.prototype, 'stopOf').mockImplementation(function (this: FollowedLogs, log) {
+    return log === STORES_LOG ? { log, slot: 0, reason: 'damaged' } : stopOf.call(this, log);
   });
   const quota = jest.spyOn(StoreServer.prototype, 'quotaBytes', 'get').mockReturnValue(2_000);
   const value = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.alloc(400) });

@@ -52,7 +52,7 @@ test('they follow calls, streams, sizes, the leader and the quorum', async () =>
   await until(() => cluster.learner.stores.gauges().kv_watches() === 0);
   await cluster.killProposer(await cluster.leaderOf(storeLog(1)));
   expect(await put('YQ==')).toBe(200);
-  await until(() => (cluster.learner.store.progress(storeLog(1))?.held ?? 0) > 0);
+  await until(() => (cluster.learner.replica.progress(storeLog(1))?.held ?? 0) > 0);
   const second = await scrape();
   expect(second[`grpc_server_handled_total{grpc_code="Canceled",${WATCH}}`]).toBe(1);
   expect(second['etcd_server_leader_changes_seen_total']).toBe(1);

@@ -43,7 +43,7 @@ const proposer = (): WireHeader => {
   const configuration = configurationId('test', ids, 'majority');
   return writeHeader({ cluster: 'test', configuration, role: 'proposer', id: 1, incarnation: '00'.repeat(8) });
 };
-const applied = (log = 'x'): number => learner.store.progress(log)?.next ?? 0;
+const applied = (log = 'x'): number => learner.replica.progress(log)?.next ?? 0;
 const read = (changes: Partial<ReadRequest> = {}): Promise<string[]> =>
   client
     .unary(
@@ -142,7 +142,7 @@ describe('learning', () => {
     cluster.vote('y', 0, [open()], cluster.acceptors.slice(1));
     await until(() => applied('y') === 1);
     expect(applied()).toBe(1);
-    expect(learner.store.known.remembered(1)).toMatchObject({ start: 1, draw: 1 });
+    expect(learner.replica.known.remembered(1)).toMatchObject({ start: 1, draw: 1 });
   });
 
   test('goes on after a restart from what its disk holds, and reports it to the acceptors', async () => {
@@ -239,9 +239,9 @@ describe('linearizable reads', () => {
   });
 
   test('end with what keeps chosen slots from being applied', async () => {
-    const apply = learner.store.apply.bind(learner.store);
+    const apply = learner.replica.apply.bind(learner.replica);
     let isHeld = true;
-    learner.store.apply = function* (chosen) {
+    learner.replica.apply = function* (chosen) {
       while (isHeld) yield;
       yield* apply(chosen);
     };

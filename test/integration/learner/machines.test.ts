@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import { Machines } from '../../../services/learner/serve/machines.ts';
@@ -14,7 +14,7 @@ import { loadMachines } from '../../../shared/host/own-machines.ts';
 import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { endedKey } from '../../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
 import { Replica } from '../../../shared/replica/replica.ts';
 import { logsThat, resourcesOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -49,7 +49,7 @@ const expectProposed = (command: object, of = cluster, at = learner): Promise<un
 test('a learner whose log of the state machine is stopped takes no command for it, and nothing was changed', async () => {
   // Kind 99, which no learner knows.
   cluster.vote('synod.machine.counters', 0, [open(), Buffer.from([8, 99])]);
-  await until(() => [...learner.store.stopped()].length === 1);
+  await until(() => [...learner.replica.stopped()].length === 1);
   expect(await execute('counters', { add: 'x' })).toMatchObject({
     code: 'UNAVAILABLE',
     outcome: 'none',
@@ -59,7 +59,7 @@ test('a learner whose log of the state machine is stopped takes no command for i
 
 test('a log is trimmed only where it has slots', async () => {
   cluster.vote('x', 0, [open(), noOp()]);
-  await until(() => learner.store.progress('x')?.next === 2);
+  await until(() => learner.replica.progress('x')?.next === 2);
   expect(await execute('retention', { trim: 'x', below: 3 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(await execute('retention', { trim: 'y', below: 1 })).toMatchObject({ code: 'NOT_FOUND' });
   // Stored, it would be another name.
@@ -81,14 +81,14 @@ test('a log without values is ended only by a command that says so', async () =>
 test('the stopped log of a state machine from a module can be ended, and that of none of Synod’s own', async () => {
   const log = 'synod.machine.bank';
   cluster.vote(log, 0, [open(), command(0, 1, '{}')]);
-  await until(() => [...learner.store.stopped()].length === 1);
+  await until(() => [...learner.replica.stopped()].length === 1);
   for (const name of [...MACHINES.keys()].map(machineLog).concat('synod.probe'))
     expect(await execute('retention', { end: name })).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(await execute('retention', { trim: log, below: 1 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
   await expectProposed({ end: log });
   cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ end: log }))]);
-  await until(() => learner.store.isGone(log));
-  expect([...learner.store.stopped()]).toEqual([]);
+  await until(() => learner.replica.isGone(log));
+  expect([...learner.replica.stopped()]).toEqual([]);
 });
 
 test('a learner that lacks the module of a log that another one has is not ready, and says why', async () => {
@@ -99,7 +99,7 @@ test('a learner that lacks the module of a log that another one has is not ready
   try {
     const first = await two.startLearner(1, { machines });
     two.vote('synod.machine.seats', 0, [open()]);
-    await until(() => (first.store.progress('synod.machine.seats')?.held ?? 0) === 1);
+    await until(() => (first.replica.progress('synod.machine.seats')?.held ?? 0) === 1);
     const second = await two.startLearner(2);
     let page = await pageOf(second);
     while (!page.includes('SYNOD_MACHINES')) page = await pageOf(second);
@@ -125,7 +125,7 @@ test('a state machine gets its first command only once no learner is known to la
     // Controls: a machine that both have, and one that is in use.
     expect(await answer('counters')).not.toMatch(/has no state machine/);
     two.vote('synod.machine.seats', 0, [open()]);
-    await until(() => first.store.progress('synod.machine.seats')?.next === 1);
+    await until(() => first.replica.progress('synod.machine.seats')?.next === 1);
     expect(await answer('seats')).not.toMatch(/has no state machine/);
   } finally {
     await two.end();
@@ -135,10 +135,10 @@ test('a state machine gets its first command only once no learner is known to la
 test('dropped entries are removed while another log is written', async () => {
   const entries = [open(), ...Array.from({ length: 4_999 }, noOp)];
   for (let first = 0; first < entries.length; first += 10) cluster.vote('x', first, entries.slice(first, first + 10));
-  await until(() => learner.store.progress('x')?.next === 5_000);
-  const bytes = (): number => learner.store.progress('x')?.bytes ?? 0;
+  await until(() => learner.replica.progress('x')?.next === 5_000);
+  const bytes = (): number => learner.replica.progress('x')?.bytes ?? 0;
   const before = bytes();
-  learner.store.keep('x', { below: 4_800 });
+  learner.replica.keep('x', { below: 4_800 });
   let next = 0;
   await until(() => {
     cluster.vote('y', next++, [noOp()]);
@@ -147,13 +147,13 @@ test('dropped entries are removed while another log is written', async () => {
 });
 
 test('how much is kept of all logs is read once, and then only what a command changed', async () => {
-  const { store } = learner;
+  const { replica } = learner;
   const retention = 'synod.machine.retention';
-  const { ask } = store;
+  const { ask } = replica;
   let asked = 0;
-  store.ask = (log, question) => {
+  replica.ask = (log, question) => {
     if (log === retention) asked++;
-    return ask.call(store, log, question);
+    return ask.call(replica, log, question);
   };
   const keep = (sequence: number, log: string): Uint8Array =>
     command(0, sequence, JSON.stringify({ keep: log, slots: 1 }));
@@ -161,42 +161,38 @@ test('how much is kept of all logs is read once, and then only what a command ch
   cluster.vote(retention, 0, [open(), keep(1, 'y')]);
   await until(() => asked === 1);
   cluster.vote(retention, 2, [keep(2, 'x')]);
-  await until(() => (store.progress('x')?.first ?? 0) > 0);
+  await until(() => (replica.progress('x')?.first ?? 0) > 0);
   expect(asked).toBe(1);
 });
 
 test('a learner that is behind in the log of limits drops nothing by a limit that may have been lifted', async () => {
-  const { store } = learner;
+  const { replica } = learner;
   const keep = (sequence: number, limits: object): Uint8Array =>
     command(0, sequence, JSON.stringify({ keep: 'x', ...limits }));
   // Kind 99, which no learner knows, keeps it from the command that lifts the limit.
   const later = [Buffer.from([8, 99]), keep(2, {})];
-  let looks = 0;
-  const drop = store.keep.bind(store);
-  store.keep = (log, ...rest) => {
-    if (log === 'x') looks++;
-    return drop(log, ...rest);
-  };
+  const asked = jest.spyOn(learner.node.barrier, 'linearizable');
   cluster.vote(RETENTION_LOG, 0, [open(), keep(1, { slots: 1 })]);
-  await until(() => looks > 0);
+  await until(() => learner.node.retention.size === 1);
   cluster.vote(RETENTION_LOG, 2, later);
   cluster.vote('x', 0, [open(), ...Array.from({ length: 299 }, noOp)]);
-  await until(() => store.progress('x')?.next === 300);
-  looks = 0;
-  await until(() => looks > 1);
-  expect(store.progress('x')?.first).toBe(0);
+  await until(() => replica.progress('x')?.next === 300);
+  asked.mockClear();
+  // A round begins only when the one before has ended.
+  await until(() => asked.mock.calls.filter(([log]) => log === RETENTION_LOG).length > 1);
+  expect(replica.progress('x')?.first).toBe(0);
 });
 
 test('a log stays if the command that was to end it is refused as late', async () => {
-  const { store } = learner;
+  const { replica } = learner;
   cluster.vote('x', 0, [open(), noOp()]);
-  await until(() => store.progress('x')?.next === 2);
+  await until(() => replica.progress('x')?.next === 2);
   const commands = [{ keep: 'x' }, { end: 'x' }].map((each, at) =>
     command(0, at + 1, JSON.stringify({ ...each, seen: 0 })),
   );
   cluster.vote(RETENTION_LOG, 0, [open(), ...commands]);
-  await until(() => store.progress(RETENTION_LOG)?.next === 3);
-  expect(store.progress('x')?.next).toBe(2);
+  await until(() => replica.progress(RETENTION_LOG)?.next === 3);
+  expect(replica.progress('x')?.next).toBe(2);
 });
 
 const TOMBSTONE = Buffer.from(endedKey('log2')).toString('latin1');
@@ -207,7 +203,7 @@ test.each([
 ])('%s whose key changed on disk stops the log of limits before that harms another log', async (_, key, changed) => {
   const data = join(cluster.folder, 'damaged');
   await cluster.stopLearner(1);
-  const { store: before } = await cluster.startLearner(1, { data });
+  const { replica: before } = await cluster.startLearner(1, { data });
   cluster.vote('log3', 0, [open(), ...Array.from({ length: 299 }, noOp)]);
   cluster.vote(RETENTION_LOG, 0, [
     open(),
@@ -225,26 +221,26 @@ test.each([
     'latin1',
   );
   // On a large disk, the checks of keys and rows come too late.
-  const store = await Replica.open(new LmdbRows({ folder: data }), {
+  const replica = await Replica.open(new LmdbDisk({ folder: data }), {
     identity: before.identity,
     machineOf: machinesByLog(MACHINES),
     newHash: () => createHash('sha256'),
   });
-  store.check = function* () {
+  replica.check = function* () {
     for (;;) yield;
   };
-  await cluster.startLearner(1, { data }, store);
-  await until(() => [...store.stopped()].length > 0 || store.progress('log3')?.first !== 0);
-  expect(store.progress('log3')?.first).toBe(0);
-  expect([...store.stopped()]).toMatchObject([{ log: RETENTION_LOG, isDamaged: true }]);
+  await cluster.startLearner(1, { data }, replica);
+  await until(() => [...replica.stopped()].length > 0 || replica.progress('log3')?.first !== 0);
+  expect(replica.progress('log3')?.first).toBe(0);
+  expect([...replica.stopped()]).toMatchObject([{ log: RETENTION_LOG, isDamaged: true }]);
 });
 
 test('limits for logs that do not exist are refused where there are as many as a cluster has logs, and only what is proposed is audited', async () => {
   const node = {
     retention: { size: 100_000 },
     logs: logsThat(() => Promise.reject(new Error('it is proposed'))),
-    stopped: { of: () => undefined },
-    store: { progress: (log: string) => (log === 'here' ? {} : undefined) },
+    followed: { stopOf: () => undefined },
+    replica: { progress: (log: string) => (log === 'here' ? {} : undefined) },
   } as unknown as LearnerNode;
   const lines: object[] = [];
   const machines = new Machines(
@@ -269,8 +265,8 @@ test('a command that ends a log waits a minute at most, also if its caller allow
   const wait = (ms: number): Promise<number> => Promise.resolve(waitsMs.push(ms));
   let isEnded = false;
   const node = {
-    stopped: { of: () => undefined },
-    store: { ask: () => Buffer.from('{"ended":0}') },
+    followed: { stopOf: () => undefined },
+    replica: { ask: () => Buffer.from('{"ended":0}') },
     barrier: { end: (_: string, ms: number) => wait(ms), applied: (_: string, __: number, ms: number) => wait(ms) },
     logs: logsThat(() => Promise.resolve({ slot: 0, result: Buffer.alloc(Number((isEnded = true))) })),
     ended: { has: () => isEnded, over: (_: string, ms: number) => wait(ms) },
@@ -293,18 +289,18 @@ test('a module gets commands and questions in memory of their own, which holds n
   writeFileSync(machines, `export const machines = { sizes: { check: ${say}, apply: (c) => c, read: ${say} } };`);
   const sizes = (await loadMachines(machines)).get('sizes')!;
   const shared = new Uint8Array(100).subarray(10, 13);
-  const store = await Replica.open(new LmdbRows({ folder: join(cluster.folder, 'sizes') }), {
-    identity: learner.store.identity,
+  const replica = await Replica.open(new LmdbDisk({ folder: join(cluster.folder, 'sizes') }), {
+    identity: learner.replica.identity,
     machineOf: () => sizes,
     newHash: () => createHash('sha256'),
   });
-  const node = { store, stopped: { of: () => undefined }, applier: { isFarBehind: () => false } };
+  const node = { replica, followed: { stopOf: () => undefined }, applier: { isFarBehind: () => false } };
   const others = { versionOf: () => 1, requireEverywhere: () => undefined };
   const front = new Machines(new Map([['sizes', sizes]]), node as never, others, resourcesOn());
   const request = { header: undefined, machine: 'sizes', command: shared as Buffer };
   await expect(front.execute(request, { timeoutMs: 1_000 } as never)).rejects.toThrow('3 of 3 bytes');
-  expect(() => store.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');
-  await store.close();
+  expect(() => replica.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');
+  await replica.close();
 });
 
 test.each([0, 2 ** 31 + 1])('a machine of version %i is refused, with both limits', async (version) => {

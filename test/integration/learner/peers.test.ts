@@ -36,17 +36,17 @@ function voteMany(slots: number, voters = cluster.acceptors, log = 'x', from = 0
   }
 }
 
-const applied = (learner: RunningLearner): number => learner.store.progress('x')?.next ?? 0;
+const applied = (learner: RunningLearner): number => learner.replica.progress('x')?.next ?? 0;
 const agreed = (): number[] =>
   [...(cluster.acceptors[0]?.held.values() ?? [])].map((logs) => logs.get('x')?.agreed ?? 0);
 
 /** A store whose digests are wrong from the first fixed slot on. */
 async function planted(learner: number): Promise<Replica> {
   const identity = { cluster: 'test', learner: String(learner), disk: 'ab'.repeat(16) };
-  const store = await openMemoryReplica(new MemoryDisk(), { identity });
-  const real = store.digestAt.bind(store);
-  store.digestAt = (log, slot) => real(log, slot)?.map((byte) => (log === 'x' ? byte ^ 1 : byte));
-  return store;
+  const replica = await openMemoryReplica(new MemoryDisk(), { identity });
+  const real = replica.digestAt.bind(replica);
+  replica.digestAt = (log, slot) => real(log, slot)?.map((byte) => (log === 'x' ? byte ^ 1 : byte));
+  return replica;
 }
 
 const request = { header: undefined, log: 'x', from: 0, limit: 1, linearizable: true, all: false };
@@ -199,7 +199,7 @@ test('a second process with the id of a learner that runs is refused, with both 
   cluster = await LearnerCluster.start(3);
   const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];
   voteMany(300);
-  const { configuration } = await pageWhere(first, (page) => diskOf(page, 2) === second.store.identity.disk);
+  const { configuration } = await pageWhere(first, (page) => diskOf(page, 2) === second.replica.identity.disk);
   const errors: string[] = [];
   const stream = cluster.client(first).bidi(service.compare);
   const hello = writeHeader({ cluster: 'test', configuration, role: 'learner', id: 2, incarnation: undefined });
@@ -208,13 +208,13 @@ test('a second process with the id of a learner that runs is refused, with both 
   stream.write({ hello, disk: Buffer.from('cd'.repeat(16), 'hex'), digests: [], learned: [], machines: [] });
   await until(() => errors.length === 1);
   expect(errors[0]).toBe(
-    `learner 2 runs already, with disk ${second.store.identity.disk}, and this is disk ${'cd'.repeat(16)}: two processes have the same --id`,
+    `learner 2 runs already, with disk ${second.replica.identity.disk}, and this is disk ${'cd'.repeat(16)}: two processes have the same --id`,
   );
   // The control: once it is gone, another disk under its number is taken, as after a wiped folder.
   await cluster.stopLearner(2);
   rmSync(join(cluster.folder, 'learner-2'), { recursive: true });
   const again = await cluster.startLearner(2);
-  await pageWhere(first, (page) => diskOf(page, 2) === again.store.identity.disk);
+  await pageWhere(first, (page) => diskOf(page, 2) === again.replica.identity.disk);
 });
 
 describe('a log that is damaged at every learner', () => {
@@ -232,8 +232,8 @@ describe('a log that is damaged at every learner', () => {
     }
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', floor);
     const damaged = await start();
-    await until(() => damaged.every(({ store }) => [...store.stopped()].length === 1));
-    const reason = [...damaged[1]!.store.stopped()][0]?.reason;
+    await until(() => damaged.every(({ replica }) => [...replica.stopped()].length === 1));
+    const reason = [...damaged[1]!.replica.stopped()][0]?.reason;
     await cluster.stopLearner(1);
     rmSync(join(cluster.folder, 'learner-1'), { recursive: true });
     return { learners: [await cluster.startLearner(1), damaged[1]!], reason };
@@ -242,18 +242,18 @@ describe('a log that is damaged at every learner', () => {
   test('goes on at all once one starts on an empty folder, if its floor is 0', async () => {
     const { learners, reason } = await emptied(0);
     expect(reason).toContain('synodlogstopped');
-    await until(() => learners.every(({ store }) => [...store.stopped()].length === 0));
+    await until(() => learners.every(({ replica }) => [...replica.stopped()].length === 0));
     voteMany(710, cluster.acceptors, 'x', 700);
     await until(() => learners.every((each) => applied(each) === 710));
-    for (const { store } of learners)
-      expect(Buffer.from(store.readBatches('x', 100, 101, 1_000)[0]!.batch.bytes).includes('v100')).toBe(true);
+    for (const { replica } of learners)
+      expect(Buffer.from(replica.readBatches('x', 100, 101, 1_000)[0]!.batch.bytes).includes('v100')).toBe(true);
   });
 
   test('stays stopped if acceptors have dropped the damaged slot', async () => {
     const [first, second] = (await emptied(700)).learners;
     await counted(first!, /outcome="failed"[^}]*\} ([2-9]|\d\d)/);
     expect(applied(first!)).toBe(0);
-    expect([...second!.store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
+    expect([...second!.replica.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
   });
 });
 
@@ -277,7 +277,7 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   };
   expect(await show()).toEqual([29, 0, false]);
   expect(await show('--from', '40')).toEqual([0, 0, false]);
-  learner.node.halt({ log: 'x', slot: 30, reason: 'a command failed' });
+  learner.node.followed.transition('x', { kind: 'fault', stopped: { log: 'x', slot: 30, reason: 'a command failed' } });
   expect(await show()).toEqual([29, 1, true]);
   expect(await show('--tail', '3')).toEqual([3, 1, true]);
   expect(await show('--limit', '3')).toEqual([3, 0, false]);
@@ -287,7 +287,7 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   endpoints += `,learner=${other.address}`;
   // The client begins at either learner.
   for (let n = 0; n < 6; n++) expect(await show()).toEqual([49, 0, false]);
-  other.node.halt({ log: 'x', slot: 50, reason: 'a command failed' });
+  other.node.followed.transition('x', { kind: 'fault', stopped: { log: 'x', slot: 50, reason: 'a command failed' } });
   for (let n = 0; n < 6; n++) expect((await show()).slice(0, 2)).toEqual([49, 1]);
 });
 
@@ -357,7 +357,7 @@ describe('a learner that is behind', () => {
     for (const acceptor of live) acceptor.floorFor('x', 11_000);
     const second = await cluster.startLearner(2);
     await until(() => applied(second) === 12_000);
-    expect(second.store.digestAt('x', 256)).toEqual(first.store.digestAt('x', 256));
+    expect(second.replica.digestAt('x', 256)).toEqual(first.replica.digestAt('x', 256));
     await counted(second, /synod_learner_catch_ups_total\{[^}]*outcome="snapshot"[^}]*\} 1/);
     voteMany(12_010, live, 'x', 12_000);
     await until(() => applied(second) === 12_010);
@@ -368,7 +368,7 @@ describe('a learner that is behind', () => {
     const first = await cluster.startLearner(1);
     voteMany(1_000);
     await until(() => applied(first) === 1_000);
-    first.store.keep('x', { below: 512 });
+    first.replica.keep('x', { below: 512 });
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 1_000);
     const second = await cluster.startLearner(2);
     const said: unknown[] = [];
@@ -414,11 +414,11 @@ describe('a learner that is behind', () => {
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 700);
     const disk = new MemoryDisk();
     let flushed = (): void => undefined;
-    const store = await openMemoryReplica(disk, {
+    const replica = await openMemoryReplica(disk, {
       identity: { cluster: 'test', learner: '2', disk: 'ab'.repeat(16) },
     });
     disk.flushes = new Promise((resolve) => (flushed = resolve));
-    const second = await cluster.startLearner(2, {}, store);
+    const second = await cluster.startLearner(2, {}, replica);
     await until(() => applied(second) === 700);
     const pageOf = async (): Promise<string> => (await getPage(`http://${second.http}/readyz`)).text();
     expect(await pageOf()).toContain('copying logs from other learners: 1 to go');

@@ -69,7 +69,7 @@ test('votes keep a learner ready while answers are late, but not once acceptors 
         if (pulse !== undefined) acceptor.pulse(pulse);
         acceptor.vote('x', slot, [encodeEntry({ kind: 'no-op' })]);
       }
-      while ((learner.store.progress('x')?.next ?? 0) <= slot) await status();
+      while ((learner.replica.progress('x')?.next ?? 0) <= slot) await status();
     }
     return (await status()).process?.notReady.some((reason) => reason.startsWith('acceptors: ')) === true;
   };

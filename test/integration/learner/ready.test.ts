@@ -79,7 +79,7 @@ test('a learner whose peer is away waits for the logs that it lacks, but not for
 
 test('an empty learner is not ready while acceptors know the disk of a learner that DNS does not list, until that disk is forgotten', async () => {
   await startCluster();
-  const { disk } = (await cluster.startLearner(2)).store.identity;
+  const { disk } = (await cluster.startLearner(2)).replica.identity;
   cluster.vote('x', 0, [open(), noOp()]);
   await passUntil(() => cluster.acceptors.every(({ held }) => held.get(disk)?.get('x')?.held === 2));
   await cluster.stopLearner(2);
@@ -134,7 +134,7 @@ test('a log that goes on at no learner stops counting as lag once the other one 
 test('an error in a timer of the node is fatal, and is not left to a handler that a module has made lenient', async () => {
   await startCluster();
   const learner = await cluster.startLearner(1, { 'check.interval': 1_000 });
-  jest.spyOn(learner.store, 'check').mockImplementationOnce(() => {
+  jest.spyOn(learner.replica, 'check').mockImplementationOnce(() => {
     throw new TypeError('a bug');
   });
   await passUntil(() => cluster.fatals.length > 0);

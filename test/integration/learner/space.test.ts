@@ -64,7 +64,8 @@ async function writeAndDelete(mebibytes: number): Promise<void> {
 
 test('after a deletion and a compaction, defrag shrinks the file while clients write', async () => {
   expect(await ask('maintenance/status')).toMatchObject({ dbSize: '4096' });
-  await writeAndDelete(6);
+  // The entries since the last checkpoint stay, and a checkpoint comes every 4 MiB.
+  await writeAndDelete(8);
   expect(await ask('maintenance/status')).toMatchObject({ dbSize: '4096', dbSizeInUse: '7' });
   expect(fileBytes()).toBeGreaterThan(12 * MIB);
   const state = { isOver: false, puts: 0 };
@@ -80,7 +81,7 @@ test('after a deletion and a compaction, defrag shrinks the file while clients w
   await sleep(clock, timing.roundMs);
   await restart();
   expect(await ask('kv/range', within('a', 'z'))).toMatchObject({ count: String(state.puts + 1) });
-  expect([...cluster.learner.store.check(), ...cluster.learner.store.stopped()].filter(Boolean)).toEqual([]);
+  expect([...cluster.learner.replica.check(), ...cluster.learner.replica.stopped()].filter(Boolean)).toEqual([]);
 });
 
 test('keys as long as a request are kept in order, and are still there after a restart', async () => {

@@ -104,12 +104,6 @@ test.each([1, 2, 3, 4, 5, 6, 7, 11])(
   },
 );
 
-
-
-
-
-
-
 test('long commands wait while earlier changes fill the memory, until these are saved, and hold up no stop (R14)', async () => {
   const machine: StateMachine = {
     ...counters(1),
@@ -242,7 +236,6 @@ describe('long commands of several logs (R14)', () => {
     expect(applier.waitsFor('a')).toContain('a long command of another log');
   });
 });
-
 
 test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
   let isLong = true;

@@ -84,7 +84,8 @@ class Learners {
         soon: this.soon,
         scheduler: new Scheduler({ now: () => this.#clock.now(), nextTick: this.soon }),
         toAcceptor: (_, message) => {
-          if (message.kind === 'held') [this.isToldStopped, this.toldAgreed] = [message.isStopped === true, message.agreed];
+          if (message.kind === 'held')
+            [this.isToldStopped, this.toldAgreed] = [message.isStopped === true, message.agreed];
           return true;
         },
         toLearner: (other, told) => {
@@ -169,7 +170,8 @@ function damageSlot(disk: MemoryDisk, slot: number): void {
 
 const nextOf = ({ replica }: LearnerNode, log = LOG): number | undefined => replica.progress(log)?.next;
 const firstOf = ({ replica }: LearnerNode): number | undefined => replica.progress(LOG)?.first;
-const rowsOf = ({ replica }: LearnerNode): number => replica.view(LOG, (rows) => [...rows.range(Uint8Array.of())].length);
+const rowsOf = ({ replica }: LearnerNode): number =>
+  replica.view(LOG, (rows) => [...rows.range(Uint8Array.of())].length);
 
 /** Learner 1 has 100 slots of the log, and has dropped the oldest. */
 async function withOne(bad?: number, disk?: MemoryDisk) {
@@ -616,6 +618,7 @@ test.each([
   await learners.choose([behind], reached, 'plain');
   damageSlot(disk, 50);
   const damaged = await learners.start(1, disk);
+  expect(() => damaged.replica.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
   await learners.pass(5_000);
   expect([damaged.missing.all(), damaged.missing.lost([2])]).toEqual([['plain'], lost]);
   await learners.choose([behind], 100, 'plain');
@@ -732,7 +735,11 @@ describe.each(['plain', LOG])('a learner whose log %s differs (R11)', (log) => {
     const { learners, wrong, others } = await started(2);
     const all = [wrong, ...others];
     await diverge(learners, wrong, others, 70);
-    expect([learners.copies, digestsOf(all, 70), all.map(({ followed }) => followed.stoppedCount)]).toEqual([[], 2, [1, 1]]);
+    expect([learners.copies, digestsOf(all, 70), all.map(({ followed }) => followed.stoppedCount)]).toEqual([
+      [],
+      2,
+      [1, 1],
+    ]);
   });
 
   test('from a majority asks no learner outside of it', async () => {
@@ -746,7 +753,6 @@ describe.each(['plain', LOG])('a learner whose log %s differs (R11)', (log) => {
 });
 
 describe('a copy of rows (R11)', () => {
-
   /** While this is set, commands write other rows than they should. */
   let isWrong = false;
   const machine: StateMachine = {
@@ -898,7 +904,9 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
     const first = await learners.start(1, disk);
     await learners.pass(3_000);
     await learners.choose([first, other], 103, log);
-    expect(first.replica.read(log, 100, EVERYTHING).map(({ applied }) => applied.kind)).toEqual(Array(3).fill('applied'));
+    expect(first.replica.read(log, 100, EVERYTHING).map(({ applied }) => applied.kind)).toEqual(
+      Array(3).fill('applied'),
+    );
   });
 });
 
@@ -976,8 +984,7 @@ test.each([
     damageSlot(disks[1], slot);
   }
   const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
-  for (const { replica } of nodes)
-    Object.defineProperty(replica, 'space', { value: { left: 1, reserve: 1e6 } });
+  for (const { replica } of nodes) Object.defineProperty(replica, 'space', { value: { left: 1, reserve: 1e6 } });
   await learners.pass(10_000);
   expect([nodes[1].missing.all(), nodes[1].missing.lost([1])]).toEqual([['plain'], lost]);
 });
@@ -1057,6 +1064,15 @@ describe('under load', () => {
     expect([rowsOf(third), learners.copies]).toEqual([249, ['snapshot', 'chosen', 'chosen', 'chosen']]);
     await learners.pass(31_000);
     expect(others.map(firstOf)).toEqual([230, 230]);
+  });
+
+  test('a reader that follows the log, as a backup does, keeps only the entries since its last copy', async () => {
+    const { learners, first } = await withOne();
+    for (let from = 100; from < 250; from += 50) {
+      Array.from(first.copies.parts({ log: LOG, from: from === 100 ? 80 : from - 50, layout: 0, whole: false }));
+      await learners.choose([first], from + 50);
+    }
+    expect(firstOf(first)).toBe(150);
   });
 
   /** Learner 2 takes the beginning of a copy, and no more. */

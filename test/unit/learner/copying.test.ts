@@ -107,22 +107,25 @@ test('a log is lost once every other learner said that it has no more of it, not
 
 test('a learner that sends rows up to the same slot may replace a damaged log, so the log is not lost', async () => {
   let done = 0;
-  const copying = copierOf({
-    learners: () => [2],
-    copy: (_learner: number, { log }: CopyQuestion): Copy => ({
-      from: 'learner 2',
-      parts: (async function* () {
-        yield { $case: 'header', value: { log, from: 5, to: 5, layout: 1, digest: new Uint8Array(32) } };
-      })(),
-      close: () => undefined,
-    }),
-    onCopied: () => done++,
-  }, {
-    progress: () => ({ next: 5 }),
-    copyIn: () => {
-      throw new Error('the disk is slow');
+  const copying = copierOf(
+    {
+      learners: () => [2],
+      copy: (_learner: number, { log }: CopyQuestion): Copy => ({
+        from: 'learner 2',
+        parts: (async function* () {
+          yield { $case: 'header', value: { log, from: 5, to: 5, layout: 1, digest: new Uint8Array(32) } };
+        })(),
+        close: () => undefined,
+      }),
+      onCopied: () => done++,
     },
-  });
+    {
+      progress: () => ({ next: 5 }),
+      copyIn: () => {
+        throw new Error('the disk is slow');
+      },
+    },
+  );
   copying.of('x').fault = { log: 'x', slot: 5, reason: 'a damaged row', isDamaged: true };
   copying.ask('x');
   while (done === 0) await new Promise((resolve) => setImmediate(resolve));

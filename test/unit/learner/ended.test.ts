@@ -26,17 +26,20 @@ async function learner(heard: readonly string[]) {
   const told: string[] = [];
   const forgotten: string[] = [];
   const late: (() => void)[] = [];
-  const ended = new EndedLogs({
-    replica,
-    quorum: majority(3),
-    acceptors: {
-      all: [0, 1, 2].map((position) => ({ position })),
-      connected: 0b111,
-      send: (acceptor: number, { log }: { log: string }) => told.push(`${log} ${acceptor}`),
-    } as unknown as Acceptors,
-    machine: { names: () => heard } as unknown as Learner,
-    onEnded: (log) => forgotten.push(log),
-  }, { now: () => 0, after: (_ms, callback) => (late.push(callback), () => undefined) });
+  const ended = new EndedLogs(
+    {
+      replica,
+      quorum: majority(3),
+      acceptors: {
+        all: [0, 1, 2].map((position) => ({ position })),
+        connected: 0b111,
+        send: (acceptor: number, { log }: { log: string }) => told.push(`${log} ${acceptor}`),
+      } as unknown as Acceptors,
+      machine: { names: () => heard } as unknown as Learner,
+      onEnded: (log) => forgotten.push(log),
+    },
+    { now: () => 0, after: (_ms, callback) => (late.push(callback), () => undefined) },
+  );
   return { ended, told, forgotten, late, replica };
 }
 

@@ -40,7 +40,10 @@ test('a log goes through every state, and is listed under one at a time', async 
 
   floor = 20;
   expect([after({ kind: 'behind', floor }), after({ kind: 'saved' })]).toEqual(['copying', 'copying']);
-  await applyAll(replica, batchesOf('x', someLog(20), () => 20));
+  await applyAll(
+    replica,
+    batchesOf('x', someLog(20), () => 20),
+  );
   expect(after({ kind: 'saved' })).toBe('following');
 
   expect(after({ kind: 'space', isLacking: true })).toBe('out of space');

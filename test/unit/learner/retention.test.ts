@@ -14,7 +14,13 @@ import { isStoreLog } from '../../../shared/machine/stores.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
-import { machineLog, MACHINES, machinesByLog, RETENTION_LOG, sessionOpening } from '../../../shared/machine/machines.ts';
+import {
+  machineLog,
+  MACHINES,
+  machinesByLog,
+  RETENTION_LOG,
+  sessionOpening,
+} from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { Session } from '../../../shared/machine/session.ts';
 import type { CopyPart } from '../../../shared/replica/parts.ts';
@@ -98,49 +104,55 @@ test('large commands of a state machine go long before there are 10,000 of them,
   expect(left?.bytes).toBeGreaterThan(KEPT_BYTES - 2_000);
 });
 
-test.each([1, 50, 1_000])('stores and state machines share that bound, at %d commands between two saves', async (rate) => {
-  const machineOf = (log: string) => (isStoreLog(log) ? undefined : counters());
-  const checkpoints = { bytes: 10_000 };
-  const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf, checkpoints });
-  const clock = new ManualClock();
-  const node = nodeOn(replica, clock, { soon: queueMicrotask, scheduler: schedulerOn(queueMicrotask) });
-  // No other learner has confirmed anything.
-  node.agreement.setLearners(3, true);
-  node.start();
-  const [quiet, busy] = [machineLog('quiet'), [storeLog(1), storeLog(2), machineLog('a'), machineLog('b')]];
-  const refused = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.alloc(1_000), lease: 7n });
-  const ofStore = encodeCommand({}, [encodeRequest({ request: { $case: 'put', value: refused } })]);
-  const choose = (log: string, from: number, count: number): void => {
-    const payload = isStoreLog(log) ? ofStore : Buffer.from('{"add":"x"}'.padEnd(1_000));
-    for (let first = from; first < from + count; first++) {
-      const entry = first === 0 ? sessionOpening(clientOf(1)) : { ...command(1, 0, first, first - 1), payload };
-      node.applier.post({ kind: 'chosen', log, first, batch: Batch.of([encodeEntry(entry)]), ballot: BALLOT });
+test.each([1, 50, 1_000])(
+  'stores and state machines share that bound, at %d commands between two saves',
+  async (rate) => {
+    const machineOf = (log: string) => (isStoreLog(log) ? undefined : counters());
+    const checkpoints = { bytes: 10_000 };
+    const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf, checkpoints });
+    const clock = new ManualClock();
+    const node = nodeOn(replica, clock, { soon: queueMicrotask, scheduler: schedulerOn(queueMicrotask) });
+    // No other learner has confirmed anything.
+    node.agreement.setLearners(3, true);
+    node.start();
+    const [quiet, busy] = [machineLog('quiet'), [storeLog(1), storeLog(2), machineLog('a'), machineLog('b')]];
+    const refused = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.alloc(1_000), lease: 7n });
+    const ofStore = encodeCommand({}, [encodeRequest({ request: { $case: 'put', value: refused } })]);
+    const choose = (log: string, from: number, count: number): void => {
+      const payload = isStoreLog(log) ? ofStore : Buffer.from('{"add":"x"}'.padEnd(1_000));
+      for (let first = from; first < from + count; first++) {
+        const entry = first === 0 ? sessionOpening(clientOf(1)) : { ...command(1, 0, first, first - 1), payload };
+        node.applier.post({ kind: 'chosen', log, first, batch: Batch.of([encodeEntry(entry)]), ballot: BALLOT });
+      }
+    };
+    choose(quiet, 0, 20);
+    const end = Math.max(300, 3 * rate);
+    let [bytes, most] = [0, 0];
+    for (let first = 0; first < end; first += rate) {
+      for (const log of busy) choose(log, first, rate);
+      await new Promise(setImmediate);
+      clock.advance(100);
+      await new Promise(setImmediate);
+      bytes = replica.logsWithRows().reduce((sum, log) => sum + log.bytes, 0);
+      most = Math.max(most, bytes);
     }
-  };
-  choose(quiet, 0, 20);
-  const end = Math.max(300, 3 * rate);
-  let [bytes, most] = [0, 0];
-  for (let first = 0; first < end; first += rate) {
-    for (const log of busy) choose(log, first, rate);
-    await new Promise(setImmediate);
-    clock.advance(100);
-    await new Promise(setImmediate);
-    bytes = replica.logsWithRows().reduce((sum, log) => sum + log.bytes, 0);
-    most = Math.max(most, bytes);
-  }
-  await node.stop();
-  expect(busy.map((log) => replica.progress(log)?.held)).toEqual(busy.map(() => end));
-  expect(most).toBeLessThanOrEqual(KEPT_BYTES);
-  // The busy logs use what the quiet one leaves, and do not displace it.
-  expect(bytes).toBeGreaterThan(KEPT_BYTES - 5_000);
-  expect(replica.progress(quiet)?.first).toBe(0);
-});
+    await node.stop();
+    expect(busy.map((log) => replica.progress(log)?.held)).toEqual(busy.map(() => end));
+    expect(most).toBeLessThanOrEqual(KEPT_BYTES);
+    // The busy logs use what the quiet one leaves, and do not displace it.
+    expect(bytes).toBeGreaterThan(KEPT_BYTES - 5_000);
+    expect(replica.progress(quiet)?.first).toBe(0);
+  },
+);
 
 test('a learner comes to rest although a batch that it must keep is above the bound', async () => {
   const replica = await openMemoryReplica(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
   const payload = Buffer.from('{"add":"x"}'.padEnd(2_000));
   const commands = Array.from({ length: 300 }, (_, i) => ({ ...command(1, 0, i + 1, i), payload }));
-  await applyAll(replica, batchesOf('x', [open(1), ...commands], () => 301));
+  await applyAll(
+    replica,
+    batchesOf('x', [open(1), ...commands], () => 301),
+  );
   const [clock, onTransaction] = [new ManualClock(), jest.fn()];
   const node = nodeOn(replica, clock, { onTransaction });
   node.start();
@@ -207,7 +219,8 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
 describe('a session table that is not in memory', () => {
   const CLIENTS = 40;
   let disk: MemoryDisk;
-  const started = (on = disk): Promise<Replica> => openMemoryReplica(on, { identity: IDENTITY, machineOf: machinesByLog(MACHINES) });
+  const started = (on = disk): Promise<Replica> =>
+    openMemoryReplica(on, { identity: IDENTITY, machineOf: machinesByLog(MACHINES) });
 
   beforeEach(async () => {
     disk = new MemoryDisk();
@@ -216,7 +229,10 @@ describe('a session table that is not in memory', () => {
     for (let sequence = 1; sequence <= 1_000; sequence++) large.push(...clients.map((i) => command(i, i, sequence)));
     const replica = await started();
     // The last batch is not in its session rows.
-    await applyAll(replica, batchesOf('large', large, () => 9_500));
+    await applyAll(
+      replica,
+      batchesOf('large', large, () => 9_500),
+    );
     await replica.close();
   });
   afterEach(() => {
@@ -244,7 +260,10 @@ describe('a session table that is not in memory', () => {
       ...command(1, 0, i + 1, i),
       payload: Buffer.from(JSON.stringify({ trim: log, below: replica.progress(log)?.next })),
     }));
-    await applyAll(replica, batchesOf(RETENTION_LOG, [open(1), ...commands], () => 100));
+    await applyAll(
+      replica,
+      batchesOf(RETENTION_LOG, [open(1), ...commands], () => 100),
+    );
   }
 
   test('is loaded in several turns to drop entries, which then go', async () => {
@@ -276,7 +295,7 @@ describe('a session table that is not in memory', () => {
     await trim(replica, logs);
     let unsaved = 0;
     // Nothing is saved during a round.
-    for (let round = 0; round < logs.length; round++) {
+    for (const _round of logs) {
       node.retention.tick();
       for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate);
       unsaved = Math.max(unsaved, replica.unsavedBytes);
@@ -299,7 +318,7 @@ describe('a session table that is not in memory', () => {
     const taken = await sessionsByTurn(
       () =>
         new Promise((onCopied) => {
-          const next = () => Promise.resolve({ value: all.shift() });
+          const next = () => Promise.resolve({ value: all.shift()! });
           const copy = () => ({ from: 'learner 2', parts: { next }, close: () => undefined });
           const { copier, followed } = nodeOn(other, new ManualClock(), { copy, onCopied, learners: () => [2] });
           copier.ask(followed.of('large'));

@@ -7,7 +7,12 @@ async function savesOf(unsavedBytes: number, sweeps: number): Promise<number[]> 
   const times: number[] = [];
   let [now, left] = [0, sweeps];
   const replica = { unsavedBytes, sweep: () => left-- > 0, save: () => Promise.resolve(times.push(now)) };
-  const saving = new Saving({ replica, retention: { boundMachineLogs: () => undefined } } as never, { now: () => now } as never, 500, () => undefined);
+  const saving = new Saving(
+    { replica, retention: { boundMachineLogs: () => undefined } } as never,
+    { now: () => now } as never,
+    500,
+    () => undefined,
+  );
   for (now = 100; now <= 1_000; now += 100) {
     expect(saving.tick()).toBe(unsavedBytes > 0);
     await Promise.resolve();
