@@ -375,8 +375,8 @@ class LearnerProcess implements RunningLearner {
     const host = this.#host;
     // What is left of `state` is for the stores.
     const { state } = host.memory;
-    // The indexes of stores get as much again as all other state, on top of the budget, because nothing can wait for their memory.
-    this.replica.indexBytesMax = state.max;
+    // The indexes of stores may grow as large as the whole budget, on top of it, because nothing can wait for their memory.
+    this.replica.indexBytesMax = 2 * state.max;
     const quarter = state.max / 4;
     const votes = state.share('votes', quarter);
     const backlog = state.share('backlog', Math.min(quarter, BACKLOG_BYTES_MAX));
