@@ -1,113 +1,138 @@
 /**
- * How a learner carries a large store: its memory, how long it takes to serve again after a kill, and how long a learner with an empty disk
- * takes to have everything.
+ * How a member carries a large store, for Synod and for etcd with the same data: the cost of a put as the store grows, the member's
+ * memory, and how long it takes to serve again after a kill. Synod also starts a learner with an empty disk.
  */
-import { rmSync } from 'node:fs';
+import { hash, randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { connect } from '../../shared/rpc/connection.ts';
-import type { Connection } from '../../shared/rpc/connection.ts';
-import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { usageOf } from './resources.ts';
-import { wait } from './workers.ts';
+import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { eventually } from '../support/cluster.ts';
+import { callAll, putAll } from './loads.ts';
+import type { BenchOptions } from './options.ts';
+import { cpuUsOf, usageOf } from './resources.ts';
+import { at, CALL, etcdProgram, startEtcd, startSynod } from './sides.ts';
+import type { Started } from './sides.ts';
+import { unlessAborted, wait } from './workers.ts';
 
-export interface KeysResult {
-  readonly keys: number;
-  readonly loadSeconds: number;
-  /** Of learner 1, with all keys and nothing to do. */
-  readonly anonymousBytes: number;
-  /** From the kill until a linearizable read of the last key is answered. */
-  readonly restartSeconds: number;
-  /** From a start with an empty disk until learner 2 is ready, and has all keys. */
-  readonly copySeconds: number;
-  readonly faults: readonly string[];
+/** The keys are written in this many equal parts. The first one warms the members up, and the second is compared with the last. */
+const PARTS = 30;
+const TXN = { keysMax: 100, bytesMax: 100_000, inFlight: 20 };
+const WAIT_MS_MAX = 1_200_000;
+const MIB = 2 ** 20;
+
+/** A member that can be killed and started again. */
+interface Member {
+  readonly address: string;
+  readonly kill: () => Promise<void>;
+  readonly restart: () => Promise<unknown>;
 }
 
-const VALUE = new Uint8Array(100).fill(120);
-const AT_ONCE = 100;
-const LANES = 32;
-const CALL = { timeoutMs: 10_000 };
-
-export async function measureKeys(cluster: Cluster, keys: number, say: (line: string) => void): Promise<KeysResult> {
-  say(`Writing ${keys} keys …`);
-  const loadSeconds = await timed(() => load(cluster, keys, say));
-  // What was written last is still being saved.
-  await wait(5_000);
-  const { anonymousBytes } = usageOf(cluster.pid('learner', 1));
-  say('Killing a learner …');
-  const restartSeconds = await timed(async () => {
-    cluster.kill('learner', 1);
-    await cluster.ended('learner', 1);
-    await cluster.restart('learner', 1);
-    // One key only: to count millions takes seconds of its own.
-    await count(cluster, 1, keys - 1);
-  });
-  say('Starting a learner with an empty disk …');
-  cluster.kill('learner', 2);
-  await cluster.ended('learner', 2);
-  rmSync(cluster.members.find(({ role, id }) => role === 'learner' && id === 2)?.data ?? '', { recursive: true });
-  const copySeconds = await timed(async () => {
-    await cluster.restart('learner', 2);
-    await cluster.ready([{ role: 'learner', id: 2 }]);
-    await count(cluster, 2);
-  });
-  const faults: string[] = [];
-  for (const learner of [1, 2]) {
-    const found = await count(cluster, learner);
-    if (found !== keys) faults.push(`learner ${learner} has ${found} keys of ${keys}`);
-  }
-  return { keys, loadSeconds, anonymousBytes, restartSeconds, copySeconds, faults };
-}
-
-async function load(cluster: Cluster, keys: number, say: (line: string) => void): Promise<void> {
-  const store = open(cluster, 1);
-  let next = 0;
-  const lane = async (): Promise<void> => {
-    while (next < keys) {
-      const first = next;
-      next = Math.min(keys, first + AT_ONCE);
-      if (first % 500_000 === 0) say(`${first} of ${keys} keys`);
-      const success = Array.from({ length: next - first }, (_, at) => ({
-        request: { $case: 'requestPut', value: PutRequest.fromPartial({ key: keyOf(first + at), value: VALUE }) },
-      })) as TxnRequest['success'];
-      await store.unary(KVService.txn, { compare: [], success, failure: [] }, CALL);
+/** Returns a line for each side. */
+export async function measureKeys(
+  folder: string,
+  options: BenchOptions,
+  signal: AbortSignal,
+  say: (line: string) => void,
+): Promise<string[]> {
+  const lines: string[] = [];
+  for (const name of ['synod', 'etcd'].filter((each) => options.only?.test(each) ?? true)) {
+    const data = mkdtempSync(join(folder, `${name}-`));
+    const side: Started<Cluster> = await (name === 'synod'
+      ? startSynod(data, false, signal)
+      : (startEtcd(etcdProgram(options.etcd, say).path, data, false) as Promise<Started<Cluster>>));
+    try {
+      say(`Writing ${options.to} keys to ${name} …`);
+      lines.push(`${name}: ${await unlessAborted(signal, measure(side, options))}`);
+    } finally {
+      await side.stop();
+      rmSync(data, { recursive: true });
     }
+  }
+  return lines;
+}
+
+async function measure(side: Started<Cluster>, { to: keys, valueBytes }: BenchOptions): Promise<string> {
+  const costs: number[] = [];
+  const writing = await secondsOf(async () => {
+    for (let part = 0; part < PARTS; part++) {
+      const [from, below] = [Math.floor((keys * part) / PARTS), Math.floor((keys * (part + 1)) / PARTS)];
+      costs.push(await write(side, from, below, valueBytes));
+    }
+  });
+  // What was written last is still being saved.
+  await wait(10_000);
+  const memory = Math.max(...side.pids().map((pid) => usageOf(pid).anonymousBytes));
+  const member = side.cluster === undefined ? await etcdMember(side) : learnerOf(side.cluster, 1);
+  const figures = [
+    `${keys} keys with values of ${valueBytes} B were written in ${writing.toFixed(0)} s`,
+    `a put took ${costs[1]?.toFixed(0)} µs of all members at first, and ${costs.at(-1)?.toFixed(0)} µs at the end`,
+    `the largest member has ${(memory / MIB).toFixed(0)} MiB of anonymous memory`,
+    `a killed member serves ${(await secondsToServe(member, keys)).toFixed(1)} s after its start`,
+  ];
+  if (side.cluster !== undefined) {
+    const seconds = await secondsToServe(learnerOf(side.cluster, 2, true), keys);
+    figures.push(`one with an empty disk after ${seconds.toFixed(1)} s`);
+  }
+  return figures.join('; ');
+}
+
+/** Writes new keys, and returns the processor time of all members for one of them, in microseconds. */
+async function write(side: Started, from: number, below: number, valueBytes: number): Promise<number> {
+  const used = (): number => side.pids().reduce<number>((sum, pid) => sum + cpuUsOf(pid), 0);
+  const count = Math.max(1, Math.min(TXN.keysMax, Math.floor(TXN.bytesMax / valueBytes)));
+  const value = randomBytes(valueBytes);
+  const txns = Array.from({ length: Math.ceil((below - from) / count) }, (_, index) => {
+    const first = from + index * count;
+    return putAll(
+      Array.from({ length: Math.min(count, below - first) }, (_, offset) => keyOf(first + offset)),
+      value,
+    );
+  });
+  const before = used();
+  await callAll(await side.store(), txns, TXN.inFlight);
+  return (used() - before) / (below - from);
+}
+
+/** The time from the start of a member until it answers a linearizable read. Throws unless it then has all keys. */
+async function secondsToServe({ address, kill, restart }: Member, keys: number): Promise<number> {
+  const count = async (request: Partial<RangeRequest>): Promise<number> => {
+    const asked = RangeRequest.fromPartial({ ...request, countOnly: true });
+    return Number((await at(address, undefined, (member) => member.unary(KVService.range, asked, CALL))).count);
   };
-  try {
-    await Promise.all(Array.from({ length: LANES }, lane));
-  } finally {
-    store.close();
-  }
+  await kill();
+  // The others elect a leader meanwhile, which is no part of a start.
+  await wait(3_000);
+  const seconds = await secondsOf(async () => {
+    await restart();
+    await eventually('the member answers', () => count({ key: keyOf(0) }).catch(() => undefined), WAIT_MS_MAX);
+  });
+  const found = await count({ key: Buffer.from('/registry/'), rangeEnd: Buffer.from('/registry0') });
+  if (found !== keys) throw new Error(`${address} has ${found} keys of ${keys}`);
+  return seconds;
 }
 
-/** How many keys a linearizable read finds, from the `first` on; asked until it is answered. */
-async function count(cluster: Cluster, learner: number, first = 0): Promise<number> {
-  const store = open(cluster, learner);
-  const request = RangeRequest.fromPartial({ key: keyOf(first), rangeEnd: Uint8Array.of(255), countOnly: true });
-  try {
-    for (;;)
-      try {
-        return Number((await store.unary(KVService.range, request, CALL)).count);
-      } catch (error) {
-        if (!(error instanceof SynodError)) throw error;
-        await wait(20);
-      }
-  } finally {
-    store.close();
-  }
+function learnerOf(cluster: Cluster, id: number, losesDisk = false): Member {
+  const { etcd = '', data = '' } = cluster.members.find((each) => each.role === 'learner' && each.id === id) ?? {};
+  const kill = async (): Promise<void> => {
+    cluster.kill('learner', id);
+    await cluster.ended('learner', id);
+    if (losesDisk) rmSync(data, { recursive: true });
+  };
+  return { address: etcd, kill, restart: () => cluster.restart('learner', id) };
 }
 
-function open(cluster: Cluster, learner: number): Connection {
-  const member = cluster.members.find(({ role, id }) => role === 'learner' && id === learner);
-  return connect(member?.etcd ?? '', { fromStatus: ({ details }) => new SynodError('UNAVAILABLE', details) });
+async function etcdMember(side: Started): Promise<Member> {
+  const { address = '', signal, restart } = await eventually('a member leads', () => side.victim(true), CALL.timeoutMs);
+  return { address, kill: async () => signal('SIGKILL'), restart };
 }
 
-function keyOf(number: number): Uint8Array {
-  return new TextEncoder().encode(`registry/items/${String(number).padStart(10, '0')}`);
+/** The keys have 50 bytes, and come in no order. */
+function keyOf(number: number): Buffer {
+  return Buffer.from(`/registry/${hash('sha1', String(number))}`);
 }
 
-async function timed(work: () => Promise<void>): Promise<number> {
+async function secondsOf(work: () => Promise<void>): Promise<number> {
   const began = performance.now();
   await work();
   return (performance.now() - began) / 1_000;

@@ -65,8 +65,8 @@ async function main(): Promise<number> {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => abort.abort());
   let cluster: Cluster | undefined;
   try {
-    if (options.what === 'scale' || options.what === 'backup') {
-      const tables = options.what === 'scale' ? measureScale : measureBackup;
+    if (options.what === 'scale' || options.what === 'backup' || options.what === 'keys') {
+      const tables = { scale: measureScale, backup: measureBackup, keys: measureKeys }[options.what];
       const lines = await tables(folder, options, abort.signal, say);
       if (lines.length === 0) throw noCase(options.only);
       for (const line of lines) console.log(line);
@@ -136,7 +136,6 @@ const NOTHING = {
   failover: null,
   memory: null,
   disks: null,
-  keys: null,
   trace: null,
   fast: null,
   copy: null,
@@ -160,7 +159,7 @@ async function measure(
   cluster: Cluster,
   options: BenchOptions,
   signal: AbortSignal,
-): Promise<Pick<Results, 'cases' | 'failover' | 'disks' | 'keys' | 'trace' | 'replace'>> {
+): Promise<Pick<Results, 'cases' | 'failover' | 'disks' | 'trace' | 'replace'>> {
   const target = new Target(cluster);
   try {
     const cases: CaseResult[] = [];
@@ -181,7 +180,6 @@ async function measure(
       cases,
       failover: withFailover ? await measureFailover(target, options.failovers, say) : null,
       disks: options.what === 'disks' ? await measureDisks(target, options.minutes, signal, say) : null,
-      keys: options.what === 'keys' ? await measureKeys(cluster, options.to, say) : null,
       replace: options.what === 'replace' ? await measureReplace(target, options, say) : null,
       trace: options.what === 'trace' ? await measureTrace(target, options, say) : null,
     };

@@ -44,6 +44,8 @@ export interface BenchOptions {
   readonly from: number;
   readonly to: number;
   readonly batch: number;
+  /** Keys run. */
+  readonly valueBytes: number;
   /** Disks run. */
   readonly minutes: number;
   /** Runs that compare two sides: pairs of a case. */
@@ -71,7 +73,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
 
   memory           instead: is memory flat from --from to --to writes, and are disks bounded? For plain values, and for puts
   disks            instead: do disks stay small while logs with limits are written as fast as possible?
-  keys             instead: memory, restart and copying of a learner whose store has --to keys of 100 B
+  keys             instead: cost of a put, memory and restart with a store of --to keys, beside etcd (--only synod leaves it out)
   trace            instead: what does it cost to follow the trace of all roles? With and without, in pairs
   fast             instead: Fast Paxos beside Multi-Paxos, with messages held 5 ms each way, and 1 to 8 proposers on one log
   copy             instead: how long does an empty learner take to get the state of a log with --to commands?
@@ -102,6 +104,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --logs N         replace: logs in all (default 99900: the limit, less room for Synod's own; 1000 with --quick)
   --used N         replace: logs that are written all the time (default 1000; 100 with --quick)
   --from N --to N  memory, copy, keys: writes, default 1000000 and 5000000 (memory: 10000000)
+  --value-bytes N  keys: the size of a value (default 200)
   --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take longer (default 100)
   --minutes N      disks: how long (default 60)
   --pairs N        trace, backup, server, tls, against, compare: pairs of each case (default 6; compare: 3)
@@ -142,6 +145,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       used: text,
       from: text,
       to: text,
+      'value-bytes': text,
       minutes: text,
       pairs: text,
       svg: text,
@@ -222,6 +226,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     tls,
     node,
     generator,
+    valueBytes: Math.floor(number('value-bytes', values['value-bytes'], 200, 1, 1_000_000)),
     keys: Math.floor(number('keys', values.keys, 200_000, 1_000, 10_000_000)),
   };
 }

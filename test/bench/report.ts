@@ -8,7 +8,6 @@ import { MODES } from './fast.ts';
 import type { CompareResult } from './compare-report.ts';
 import { median } from './histogram.ts';
 import type { Contention, FastResult, Mode } from './fast.ts';
-import type { KeysResult } from './keys.ts';
 import type { MemoryResult } from './memory.ts';
 import { plot } from './plot.ts';
 import type { Replacement, ReplaceResult } from './replace.ts';
@@ -25,7 +24,6 @@ export interface Results {
   readonly failover: Failover | null;
   readonly memory: readonly MemoryResult[] | null;
   readonly disks: DisksResult | null;
-  readonly keys: KeysResult | null;
   readonly trace: readonly TraceCost[] | null;
   readonly fast: FastResult | null;
   readonly copy: CopyResult | null;
@@ -37,7 +35,7 @@ export interface Results {
 
 /** `goals`: also what developers aim for, and the figures behind it. */
 export function report(results: Results, goals: boolean): string[] {
-  const { cases, failover, memory, disks, keys, trace, fast, copy, against, tls, syncTime } = results;
+  const { cases, failover, memory, disks, trace, fast, copy, against, tls, syncTime } = results;
   return [
     '',
     `${results.machine}, Node ${results.node}. One write of 4 KiB made durable: mean ${ms(syncTime.meanMs)}, p99 ${ms(syncTime.p99Ms)}.`,
@@ -52,7 +50,6 @@ export function report(results: Results, goals: boolean): string[] {
         ]),
     ...(memory ?? []).flatMap((each) => ['', ...memoryTable(each)]),
     ...(disks === null ? [] : ['', ...disksTable(disks)]),
-    ...(keys === null ? [] : ['', keysLine(keys)]),
     ...(trace === null ? [] : ['', ...traceTable(trace)]),
     ...(fast === null ? [] : ['', ...fastTable(fast)]),
     ...(copy === null ? [] : ['', copyLine(copy)]),
@@ -66,13 +63,12 @@ export function report(results: Results, goals: boolean): string[] {
 }
 
 /** Why runs do not count; empty when all do. */
-export function faultsOf({ cases, failover, memory, disks, keys, trace, fast, compare, replace }: Results): string[] {
+export function faultsOf({ cases, failover, memory, disks, trace, fast, compare, replace }: Results): string[] {
   return [
     ...(replace?.faults ?? []).map((fault) => `replace: ${fault}`),
     ...cases.flatMap(({ name, verdict }) => verdict.faults.map((fault) => `${name}: ${fault}`)),
     ...(failover?.verdict.faults ?? []).map((fault) => `failover: ${fault}`),
     ...(memory ?? []).flatMap(({ faults }) => faults.map((fault) => `memory: ${fault}`)),
-    ...(keys?.faults ?? []).map((fault) => `keys: ${fault}`),
     ...(disks?.faults ?? []).map((fault) => `disks: ${fault}`),
     ...(trace ?? []).flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`)),
     ...(compare?.cases ?? []).flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`)),
@@ -280,13 +276,6 @@ function copyLine({ commands, counters, bytes, applySeconds, copySeconds }: Copy
   return (
     `${count(commands)} commands for ${count(counters)} counters: applied in ${applySeconds.toFixed(1)} s, copied in ` +
     `${copySeconds.toFixed(2)} s (${mib(bytes)}), ${(applySeconds / copySeconds).toFixed(0)} times as fast.`
-  );
-}
-
-function keysLine({ keys, loadSeconds, anonymousBytes, restartSeconds, copySeconds }: KeysResult): string {
-  return (
-    `${count(keys)} keys, written in ${loadSeconds.toFixed(0)} s: a learner has ${mib(anonymousBytes)} of anonymous memory, answers ` +
-    `${restartSeconds.toFixed(1)} s after a kill, and with an empty disk after ${copySeconds.toFixed(0)} s.`
   );
 }
 
