@@ -25,7 +25,7 @@ export interface RunOptions {
 /** Its histories are too many to try them all. */
 const COUNTERS = {
   name: 'counters',
-  about: 'a learner’s store with counters; every history of up to 7 deeds',
+  about: 'a learner’s replica with counters; every history of up to 7 deeds',
   isLarge: false,
 };
 const COUNTERS_DEEDS = 7;

@@ -46,7 +46,6 @@ export const SOMETIMES: readonly string[] = [
   'store: answer',
   'store: read',
   'store: read refused',
-  'store: read within a command',
   'store: old command before the conversion',
   'store: old command after the conversion',
   'watch: events',
@@ -130,6 +129,7 @@ export const IN_CHANGES: readonly string[] = [
 /** What only a longer run can be expected to meet. */
 export const SELDOM: readonly string[] = [
   'no-op',
+  'store: read within a command',
   'a value chosen twice, one effect on the state machine',
   'yesterday’s disk that nobody remembers',
   'replaced without an operator',

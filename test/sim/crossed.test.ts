@@ -45,7 +45,7 @@ async function play(parts: readonly Part[], setup: Partial<Setup> = {}): Promise
       learned.set(who, { slots: Number(first) + Number(count), at: Number(at) });
   };
   const crossed = [cut(500, 1, PROPOSERS), cut(500, 3, LEARNERS)];
-  const plan = { seed: 1, setup: { ...SETUP, ...setup }, parts: [...crossed, ...parts] };
+  const plan = { seed: 2, setup: { ...SETUP, ...setup }, parts: [...crossed, ...parts] };
   expect((await runPlan(plan, { trace })).violation).toBeUndefined();
   return [...learned.values()];
 }

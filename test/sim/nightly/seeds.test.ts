@@ -27,7 +27,6 @@ const NOT_HERE = new Set([
   'learner forgotten',
   'multi accept rejected',
   'store: read refused',
-  'store: read within a command',
   'store: old command before the conversion',
   'store: old command after the conversion',
   'watch: compacted',

@@ -42,7 +42,18 @@ export function drawStore(prng: Prng, setup: Setup, parts: Part[]): void {
   for (let i = prng.below(3); i > 0; i--) drawWatches(prng, at(), learner(), parts);
   askAfterStarts(prng, parts);
   for (let lease = prng.below(4); lease > 0; lease--) drawLease(prng, setup, lease, parts);
+  readDuringDeletions(prng, setup, parts);
   if (setup.store?.isUpgraded === true) drawUpgrade(prng, setup, parts);
+}
+
+/** A deletion of several keys pauses between them, and nobody may see half of it. */
+function readDuringDeletions(prng: Prng, { delayMs, syncMs }: Setup, parts: Part[]): void {
+  const call = { do: 'get', key: 'a', end: '\0', serializable: true } as const;
+  for (const part of [...parts]) {
+    if (part.kind !== 'store' || part.call.do !== 'delete' || part.call.end === '') continue;
+    const chosenAt = part.at + 3 * delayMs + syncMs;
+    for (let i = 0; i < 3; i++) parts.push({ ...part, at: chosenAt + prng.next() * 60, call });
+  }
 }
 
 /** Until some moment, all changes are old commands and nobody reads. Then the first call converts the store, and old commands still come. */

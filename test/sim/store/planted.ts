@@ -45,9 +45,8 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a revision is published before the end of its request',
-    find: 'if (pace.isPauseAfter(key.length)) yield;\n      }\n      if (next',
-    replace:
-      'if (!pace.isPauseAfter(key.length)) continue;\n        this.#store.head.revision++;\n        yield;\n        this.#store.head.revision--;\n      }\n      if (next',
+    find: 'this.#delete(key, entry);',
+    replace: 'this.#delete(key, entry); this.#store.head.revision++; yield; this.#store.head.revision--;',
   },
   {
     name: 'a lease ends though it was renewed',
@@ -87,8 +86,8 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'the conversion loses the deletions that marks stand for',
-    find: 'yield* copyEvents(rows, store.live, marks);',
-    replace: 'yield* copyEvents(rows, store.live, []);',
+    find: 'stepMax, unmoved, marks } = readHead(all);',
+    replace: 'stepMax, unmoved, marks } = { ...readHead(all), marks: [] };',
   },
   {
     name: 'the conversion loses the leases',
