@@ -74,7 +74,8 @@ export class AcceptorTrace {
       const peer = proposer(this.#askers.get(to) ?? message.ballot.proposer);
       recordMessage(this.tracer, 'sent', peer, message, { cause });
     } else if (outgoing.kind === 'publish') recordMessage(this.tracer, 'sent', LEARNERS, outgoing.votes, { cause });
-    else if (outgoing.kind === 'reply-learner')
+    // An answer whose stream has ended is dropped, and must not look like a message to all learners.
+    else if (outgoing.kind === 'reply-learner' && this.#learnerOf(outgoing.to) !== undefined)
       recordMessage(this.tracer, 'sent', this.#learner(outgoing.to), outgoing.message, { cause });
   }
 
