@@ -9,9 +9,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { open as openLmdb } from 'lmdb';
+import { atOnce } from '../../shared/kv/steps.ts';
+import { commandOf, requestOf } from '../support/store.ts';
 import { dump, verify } from '../../services/cli/commands/journal.ts';
 import type { Io } from '../../services/cli/io.ts';
-import { sealed } from '../../shared/replica/lmdb/checksums.ts';
+import { seal } from '../../shared/replica/checksums.ts';
 import { run } from '../../services/cli/program.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { tombstoneOf } from '../../shared/base/tombstone.ts';
@@ -28,14 +30,11 @@ import { openFolder, readFolder } from '../../shared/process/disk.ts';
 import { lockFolder } from '../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../shared/process/folder-lock.ts';
 import { openReplica, readReplica } from '../../shared/replica/lmdb/open.ts';
-import { LmdbRows, WriteFailure } from '../../shared/replica/lmdb/rows.ts';
-import { keys } from '../../shared/replica/rows.ts';
+import { LmdbDisk, WriteFailure } from '../../shared/replica/lmdb/disk.ts';
+import { keys } from '../../shared/replica/keys.ts';
 import { firstRevisionAfter } from '../../shared/kv/first-revision.ts';
-import { readHead } from '../../shared/kv/head.ts';
-import { storeLog, withStores } from '../../shared/kv/log.ts';
+import { storeLog } from '../../shared/kv/log.ts';
 import { shellText } from '../../shared/ops/text.ts';
-import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { built, main, runToEnd } from '../support/cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../services/local/embedded/memory-replica.ts';
@@ -239,7 +238,7 @@ describe('what is wrong is said, and nothing is written', () => {
     if (row === undefined) throw new Error('value 17 is not there');
     const changed = Buffer.from(row.value);
     changed.write('value 71', changed.indexOf('value 17'));
-    await db.put(row.key, isChecked ? sealed(row.key, changed.subarray(0, -4)) : changed);
+    await db.put(row.key, isChecked ? seal(row.key, changed.subarray(0, -4)) : changed);
     await db.close();
     const ran = await restore(whole());
     expect([ran.code, ran.err]).toEqual([1, expect.stringMatching(why)]);
@@ -247,7 +246,7 @@ describe('what is wrong is said, and nothing is written', () => {
   });
 
   test('a new disk that fills while a log is copied; the log is not blamed', async () => {
-    const commit = jest.spyOn(LmdbRows.prototype, 'commit');
+    const commit = jest.spyOn(LmdbDisk.prototype, 'commit');
     commit.mockImplementation((changes) => {
       // The first transactions, of the store's identity and of what it knows of acceptors, are small.
       if (changes.length < SLOTS / 2) return Promise.resolve();
@@ -327,14 +326,9 @@ describe('a restore', () => {
     const log = storeLog(1);
     const options = {
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
-      machineOf: withStores(() => undefined),
     };
     const old = await openReplica({ ...options, folder: source });
-    const put = {
-      $case: 'put',
-      value: PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.from('v') }),
-    } as const;
-    const payload = Command.encode(Command.fromPartial({ version: 3, requests: [{ request: put }] })).finish();
+    const payload = commandOf({ requests: [requestOf('put', { key: Buffer.from('k'), value: Buffer.from('v') })] });
     const entry = encodeEntry({ kind: 'command', client: CLIENT, session: 0, sequence: 1, acknowledged: 0, payload });
     await applyAll(old, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open(), entry]) }]);
     await old.close();
@@ -342,9 +336,9 @@ describe('a restore', () => {
     expect(await restore(whole()).finally(() => clock.mockRestore())).toMatchObject({ code: 0 });
     const identity = { ...options.identity, cluster: 'new-cluster' };
     const store = await openReplica({ ...options, identity, folder: join(into, 'learner-2') });
-    expect(store.view(log, readHead)).toMatchObject({ revision, compacted: revision });
-    const answer = store.ask(log, RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
-    expect(RangeResponse.decode(answer).kvs).toMatchObject([{ modRevision: 2n }]);
+    atOnce(store.loadStore(log));
+    expect(store.store(log)?.head).toMatchObject({ revision, compacted: revision });
+    expect(store.store(log)?.live.newest('k')).toMatchObject({ revision: 2 });
     // R10: the slots that the restore added are below the floor, too.
     const lines: string[] = [];
     await dump(join(into, 'acceptor-1'), { json: true }, { out: (line: string) => lines.push(line) } as unknown as Io);
@@ -413,10 +407,10 @@ describe('a restore', () => {
     });
     // With a checksum that fits the changed key, as in format 1, only the fingerprint shows the change.
     const db = openRows();
-    for (const { key, value } of [...db.getRange()]) await db.put(key, sealed(key, value.subarray(0, -4)));
+    for (const { key, value } of [...db.getRange()]) await db.put(key, seal(key, value.subarray(0, -4)));
     await db.close();
     const ran = await restore(whole());
-    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('lacks rows of the state machine')]);
+    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('lacks rows of its state')]);
   });
 
   test('is not made with stores but without their list, unless they are given up', async () => {
@@ -552,9 +546,9 @@ describe('a restore', () => {
     const store = await openReplica({ folder: source, identity, machineOf });
     const given = other.copyOut(machineLog('retention'));
     const taken = store.copyIn(given.header);
-    await taken.add([...given.rows]);
-    await taken.finish();
-    taken.close();
+    taken.add([...given.rows()]);
+    atOnce(store.complete(taken));
+    store.adopt(taken);
     given.close();
     expect(store.progress('orders')?.next).toBe(SLOTS);
     await store.close();

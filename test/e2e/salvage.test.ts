@@ -6,6 +6,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { Folder } from '../support/released.ts';
 import type { Io } from '../../services/cli/io.ts';
 import { seeThrough } from '../../services/cli/restore/ended.ts';
 import { open as openLmdb } from 'lmdb';
@@ -13,42 +14,40 @@ import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
 import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import { lockFolder } from '../../shared/process/folder-lock.ts';
-import { sealed } from '../../shared/replica/lmdb/checksums.ts';
+import { keys, KINDS } from '../../shared/replica/keys.ts';
 import { openReplica } from '../../shared/replica/lmdb/open.ts';
-import { keys } from '../../shared/replica/rows.ts';
-import { storeLog, withStores } from '../../shared/kv/log.ts';
-import { rowKeys } from '../../shared/kv/rows.ts';
-import { Request } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { HEAD_KEY } from '../../shared/kv/head.ts';
+import { storeLog } from '../../shared/kv/log.ts';
+import { KIND, rowKey } from '../../shared/kv/rows.ts';
 import { built, main, runToEnd } from '../support/cluster.ts';
-import { TestStore, text, utf8 } from '../support/store.ts';
+import { requestOf, TestStore, text, utf8 } from '../support/store.ts';
 
-/** The older rows of two keys, as a disk that loses a write would show them. */
-const older = new Map<string, Uint8Array>();
 const made = new TestStore();
-const ask = (request: object): unknown => made.run(Request.fromPartial({ request } as Request).request!);
+const ask = ($case: Parameters<typeof requestOf>[0], value?: object): unknown =>
+  made.run(requestOf($case, value).request);
 made.put('swept', 'x');
 made.delete('swept');
 made.put('changed', 'old');
 made.put('deleted', 'old');
-for (const key of ['changed', 'deleted']) older.set(key, made.rows.get(rowKeys.key(utf8(key)))!);
-ask({ $case: 'compaction', value: { revision: 5n } });
-ask({ $case: 'sweep', value: { count: 100 } });
+ask('compaction', { revision: 5n });
+made.sweepAll();
 made.put('changed', 'new');
 made.delete('deleted');
 made.grant(7, 60);
 made.put('leased', 'v', { lease: 7n });
 made.put('plain', 'v');
-ask({ $case: 'roleAdd', value: { name: 'reader' } });
+ask('roleAdd', { name: 'reader' });
 for (const [user, role] of Object.entries({ ann: 'reader', root: 'root' })) {
-  ask({ $case: 'userAdd', value: { name: user, options: { noPassword: true } } });
-  ask({ $case: 'userGrantRole', value: { user, role } });
+  ask('userAdd', { name: user, options: { noPassword: true } });
+  ask('userGrantRole', { user, role });
 }
-ask({ $case: 'authEnable', value: { tokenKey: new Uint8Array(32) } });
+ask('authEnable');
 
 const ALL = ['auth true', 'lease 7', 'role reader', 'ann: reader', 'root: root', 'changed=new', 'leased=v', 'plain=v'];
 const but = (...lost: string[]): string[] => ALL.filter((each) => !lost.includes(each));
-const keyRow = (key: string): Uint8Array => rowKeys.key(utf8(key));
-const eventRow = (revision: number): Uint8Array => rowKeys.event({ revision, sub: 0 });
+const onDisk = (row: Uint8Array): Uint8Array => keys.content(KINDS.store, 1, row);
+const eventRow = (revision: number): Uint8Array =>
+  rowKey(1, KIND.event, Uint8Array.fromHex(revision.toString(16).padStart(16, '0').padEnd(24, '0')));
 
 let root: string;
 let folder: string;
@@ -64,7 +63,7 @@ afterEach(() => {
 
 async function makeFolder({ log }: TestStore): Promise<void> {
   const identity = { cluster: 'c', learner: '1', disk: 'ab'.repeat(16) };
-  const store = await openReplica({ folder, identity, machineOf: withStores(() => undefined) });
+  const store = await openReplica({ folder, identity });
   appendCommands(store, storeLog(1), 0, log);
   await store.close();
 }
@@ -76,8 +75,15 @@ async function write(rows: readonly (readonly [Uint8Array, Uint8Array | undefine
   await db.close();
 }
 
-const damage = (rows: readonly Uint8Array[]): Promise<void> =>
-  write(rows.map((row) => [keys.machine(1, row), utf8('no checksum fits')]));
+/** Changes the last byte of each row. */
+async function damage(rows: readonly Uint8Array[]): Promise<void> {
+  const db = openLmdb<Buffer, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
+  for (const row of rows) {
+    const value = Buffer.from(db.get(onDisk(row))!);
+    await db.put(onDisk(row), value.fill(~value.at(-1)!, value.length - 1));
+  }
+  await db.close();
+}
 
 async function salvage(...more: string[]): Promise<{ code: number; said: string; skipped: string[] }> {
   const lines: string[] = [];
@@ -115,32 +121,17 @@ test('of a store with an installed state, that one is saved, and not what is lef
   const steps = { begin: { replace: true }, part: { records }, publish: { parts: 1 } };
   installed.put('old', 'v');
   for (const [$case, value] of Object.entries(steps)) {
-    const request = { $case: 'install', value: { request: { id: 1n, step: { $case, value } } } };
-    installed.run(Request.fromPartial({ request } as Request).request!);
+    installed.run(requestOf('install', { id: 1n, step: { $case, value } }).request);
   }
   rmSync(folder, { recursive: true });
   await makeFolder(installed);
   expect([(await salvage()).code, await saved()]).toEqual([0, ['auth false', 'new=']]);
   rmSync(file);
-  await damage([rowKeys.head]);
+  await damage([HEAD_KEY]);
   expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('holds two states') });
 });
 
-test.each([
-  ['the head', rowKeys.head],
-  ['its mark', rowKeys.mark({ revision: 5, sub: 0 })],
-])('a large deletion that is not settled brings back no key, also with damage to %s', async (_, row) => {
-  const marked = new TestStore({ markAbove: 0 });
-  for (const key of ['a', 'b', 'c']) marked.put(key, 'old');
-  marked.delete('a', 'c');
-  marked.put('b', 'new');
-  rmSync(folder, { recursive: true });
-  await makeFolder(marked);
-  await damage([row]);
-  expect([(await salvage()).skipped, (await saved()).slice(1)]).toEqual([[], ['b=new', 'c=old']]);
-});
-
-test('keys that are too long for one row are saved, unless they are deleted', async () => {
+test('long keys are saved, unless they are deleted', async () => {
   const long = new TestStore();
   const [kept, deleted] = ['k'.repeat(5_000), 'k'.repeat(6_000)];
   for (const key of [kept, deleted]) long.put(key, 'v');
@@ -161,26 +152,20 @@ test('a sound store is saved whole, and its folder stays as it was', async () =>
 
 test.each<[string, Uint8Array[], string[], string[]]>([
   ['an older value costs no key', [eventRow(4)], [], ALL],
-  ['the head costs no key', [rowKeys.head], [], ALL],
+  ['the head costs no key', [HEAD_KEY], [], ALL],
   ['the newest value does not bring back the older one', [eventRow(6)], ['key changed'], but('changed=new')],
-  ['the row of a key leaves it out', [keyRow('plain')], ['key plain'], but('plain=v')],
-  ['a deletion does not bring back the key', [eventRow(7)], [], ALL],
-  [
-    'all traces of a deletion does not bring back the key',
-    [eventRow(7), rowKeys.deleted(utf8('deleted'))],
-    ['key deleted'],
-    ALL,
-  ],
+  ['the only value of a key leaves it out', [eventRow(9)], ['key plain'], but('plain=v')],
+  ['a deletion does not bring back the key', [eventRow(7)], ['key deleted'], ALL],
   [
     'a lease leaves out its keys, which would never end',
-    [rowKeys.lease(7n)],
-    ['lease 0000000000000007', 'key leased'],
+    [rowKey(1, KIND.leases, new Uint8Array(4))],
+    ['lease ids unknown', 'key leased'],
     but('lease 7', 'leased=v'),
   ],
-  ['a user leaves it out', [rowKeys.user('ann')], ['user ann'], but('ann: reader')],
+  ['a user leaves it out', [rowKey(1, KIND.user, utf8('ann'))], ['user ann'], but('ann: reader')],
   [
     'a role takes it from its users',
-    [rowKeys.role('reader')],
+    [rowKey(1, KIND.role, utf8('reader'))],
     ['role reader', 'grant of role reader to ann'],
     but('role reader').map((each) => each.replace(' reader', ' ')),
   ],
@@ -191,24 +176,36 @@ test.each<[string, Uint8Array[], string[], string[]]>([
 });
 
 test('a store whose rights are lost does not pass for one without users', async () => {
-  await write([[keys.machine(1, rowKeys.rights), undefined]]);
+  await write([[onDisk(rowKey(1, KIND.login)), undefined]]);
   const { code, said } = await salvage();
   expect(code).toBe(1);
   expect(said).toMatch(/rows are missing or outdated[^]*Whether users had to log in is not known/);
   expect(await saved()).toEqual(ALL);
 });
 
-test('older rows with a sound checksum bring back neither a value nor a deleted key', async () => {
-  const rows = [...older].map(([key, value]) => [keys.machine(1, keyRow(key)), value] as const);
-  await write(rows.map(([key, value]) => [key, sealed(key, value)]));
-  await damage([eventRow(7)]);
-  expect(await salvage()).toMatchObject({ code: 1, skipped: ['key changed', 'key deleted'] });
-  expect(await saved()).toEqual(but('changed=new'));
+test.each([
+  ['missing', undefined],
+  ['overwritten', new Uint8Array(16).fill(0xff)],
+])('a change whose row is %s is named by its revision, because its key cannot be told', async (_, value) => {
+  await write([[onDisk(eventRow(6)), value]]);
+  expect(await salvage()).toMatchObject({
+    code: 1,
+    skipped: ['change at revision 6'],
+    said: expect.stringContaining('may be outdated or deleted'),
+  });
 });
 
-test.each([4, 5, 7])('the key of event %i, changed on disk, hides no sound row', async (revision) => {
+test('a store that 0.3.0 wrote is saved whole', async () => {
+  const released = new Folder('0.3.0-killed.tgz');
+  folder = join(released.data, 'learner-1');
+  const { code, skipped } = await salvage().finally(() => released.remove());
+  expect({ code, skipped }).toEqual({ code: 0, skipped: [] });
+  expect(await saved()).toEqual(expect.arrayContaining(['greeting=hallo', 'config/a=1']));
+});
+
+test.each([4, 5])('the key of event %i, changed on disk, hides no sound row', async (revision) => {
   const path = join(folder, 'data.mdb');
-  const [bytes, key] = [readFileSync(path), keys.machine(1, eventRow(revision))];
+  const [bytes, key] = [readFileSync(path), onDisk(eventRow(revision))];
   for (let at = bytes.indexOf(key); at >= 0; at = bytes.indexOf(key)) bytes[at] = 0x7f;
   writeFileSync(path, bytes);
   expect(await salvage()).toMatchObject({ code: 1, skipped: [] });
@@ -217,7 +214,7 @@ test.each([4, 5, 7])('the key of event %i, changed on disk, hides no sound row',
 
 test('a key of length 0, at which a scan ends, does not pass for the end of the store', async () => {
   const path = join(folder, 'data.mdb');
-  const [bytes, key] = [readFileSync(path), keys.machine(1, eventRow(6))];
+  const [bytes, key] = [readFileSync(path), onDisk(eventRow(6))];
   // The length of a key stands just before it.
   for (let at = bytes.indexOf(key); at >= 0; at = bytes.indexOf(key, at + 1)) bytes[at - 2] = 0;
   writeFileSync(path, bytes);
@@ -245,7 +242,7 @@ test('nothing is written while the learner runs, for another store, without its 
   const lock = await lockFolder(folder);
   expect((await salvage().finally(() => lock.release())).code).toBe(1);
   expect((await salvage('--store-number', '2')).said).toContain('The numbers of its other stores: 1');
-  await write([[keys.state(1), utf8('no checksum fits')]]);
+  await write([[keys.progress(1), utf8('no checksum fits')]]);
   expect((await salvage()).said).toContain('its progress is damaged');
   expect(existsSync(file)).toBe(false);
   writeFileSync(file, 'the last snapshot');
@@ -267,16 +264,14 @@ test.each([
 
 test('a heap that is too small is named, with the setting to raise, and no file is left', async () => {
   await built();
-  const state = made.rows.get(keyRow('plain'))!;
-  const db = openLmdb<Uint8Array, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
-  db.transactionSync(() => {
-    // 90 MB of names.
-    for (let i = 0; i < 60_000; i++) {
-      const key = keys.machine(1, keyRow(String(i).padEnd(1_500, 'k')));
-      db.putSync(key, sealed(key, state));
-    }
-  });
-  await db.close();
+  const large = new TestStore();
+  // These are 90 MB of names.
+  for (let first = 0; first < 60_000; first += 500) {
+    const names = Array.from({ length: 500 }, (_, at) => utf8(String(first + at).padEnd(1_500, 'k')));
+    large.apply({ requests: names.map((key) => requestOf('put', { key })) });
+  }
+  rmSync(folder, { recursive: true });
+  await makeFolder(large);
   const { code, err } = await runToEnd(['--max-old-space-size=64', main('cli'), 'snapshot', 'salvage', folder, file]);
   const why = /^synodctl: the heap of 64 MiB is too small.*NODE_OPTIONS=--max-old-space-size=.*outcome none.*\n$/;
   expect([code, err]).toEqual([1, expect.stringMatching(why)]);

@@ -7,10 +7,13 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { toHex } from '../../shared/machine/bytes.ts';
-import { LmdbRows } from '../../shared/replica/lmdb/rows.ts';
-import { readLogs } from '../../shared/replica/head.ts';
-import { keys } from '../../shared/replica/rows.ts';
-import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
+import { unseal } from '../../shared/replica/checksums.ts';
+import { CHECKPOINT_SPACING } from '../../shared/replica/digest.ts';
+import { keys } from '../../shared/replica/keys.ts';
+import { OfflineDisk } from '../../shared/replica/lmdb/offline.ts';
+import { LogNumbers } from '../../shared/replica/log-numbers.ts';
+import { Rows } from '../../shared/replica/rows.ts';
+import { STORE_SUM } from '../../shared/machine/row-sum.ts';
 import { storeLog } from '../../shared/kv/log.ts';
 import { built } from '../support/cluster.ts';
 import { Folder } from '../support/released.ts';
@@ -66,21 +69,22 @@ describe('opened by this build', () => {
 
   test('both learners change to the present fingerprint at one slot, and store the same digests (R11)', async () => {
     const ann = await (await Gateway.of(cluster, 1)).as('ann', 'annpw');
-    for (let count = 0; count < CHECKPOINT_SLOTS; count++) await ann.put('ann/new', String(count));
+    for (let count = 0; count < CHECKPOINT_SPACING.slots; count++) await ann.put('ann/new', String(count));
     // A read at each, so that both have applied the writes.
     for (const learner of [1, 2]) await statesAt(cluster, learner);
     await cluster.stop();
     const [first, second] = [await lastDigestOf(1), await lastDigestOf(2)];
-    expect(first).toEqual({ version: 2, digest: expect.stringMatching(/^[0-9a-f]{64}$/) as unknown });
+    expect(first).toEqual({ version: STORE_SUM, digest: expect.stringMatching(/^[0-9a-f]{64}$/) as unknown });
     expect(second).toEqual(first);
   });
 });
 
 /** Of the first store, on the disk of a learner that does not run. */
 async function lastDigestOf(learner: number): Promise<{ version: number; digest: string }> {
-  const rows = new LmdbRows({ folder: join(folder.data, `learner-${learner}`), isReadOnly: true });
-  const { number, next, sum } = readLogs(rows).logs.get(storeLog(1))!;
-  const digest = toHex(rows.get(keys.checkpoint(number, Math.floor(next / CHECKPOINT_SLOTS)))!);
-  await rows.close();
+  const disk = new OfflineDisk(join(folder.data, `learner-${learner}`), false);
+  const logs = new LogNumbers(new Rows(disk)).readLogs(CHECKPOINT_SPACING.slots);
+  const { number, checkpoint, sum } = logs.find(({ name }) => name === storeLog(1))!;
+  const digest = toHex(unseal(disk.get(keys.checkpoint(number, checkpoint, CHECKPOINT_SPACING.slots))!));
+  await disk.close();
   return { version: sum.version, digest };
 }
