@@ -29,7 +29,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   R13: ['services/learner/read-index.ts', 'onTip(acceptor: number'],
   R14: ['shared/rpc/server/admission.ts', 'tryAdmit(bytes: number)'],
   R15: ['shared/paxos/proposer/proposals.ts', 'function judged('],
-  R16: ['shared/replica/disk-check.ts', 'function* checkLog('],
+  R16: ['shared/replica/check.ts', 'function* checkLog('],
   R17: [ACCEPTOR, '// R17: this also ends what was postponed', 'this.#isClosed'],
   'ballot-order': ['shared/paxos/ballot.ts', 'function compareBallots('],
   'next-round': ['shared/paxos/proposer/rounds.ts', 'next(log: string, above: number)'],
