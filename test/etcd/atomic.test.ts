@@ -5,14 +5,13 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { Client } from '@grpc/grpc-js';
 import { isSwept } from '../../shared/kv/compaction.ts';
-import { KIND, placeIn, rowKeys } from '../../shared/kv/rows.ts';
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { text, utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from '../support/local-store.ts';
 
-/** More than one command can change. */
+/** A deletion of this many keys pauses many times. */
 const KEYS = 21_000;
 const ALL = { key: utf8('k/'), rangeEnd: utf8('k0') };
 const nameOf = (at: number): string => `k/${String(at).padStart(5, '0')}`;
@@ -91,7 +90,7 @@ test('a deletion is one revision, and one answer for each watch', async () => {
   expect([wide.length, wide[0]?.header?.revision, keysIn(narrow)]).toEqual([1, before + 1n, [nameOf(7)]]);
   expect(keysIn(wide)).toEqual(names(KEYS));
 
-  await store.node.until(isSwept, 60_000);
+  await store.node.until(({ head }) => isSwept(head), 60_000);
   const late = await watch({ startRevision: before + 1n });
   await until(() => late.length > 0);
   expect(keysIn(late)).toEqual(names(KEYS));
@@ -142,15 +141,13 @@ test('a watch that cannot be sent a deletion with its values is told to list aga
   await fill(1_001);
   await until(() => keysIn(heard).length === 1_001);
   // As if each of these keys had that first value: the store need not hold a gigabyte.
-  const view = store.node.view.bind(store.node);
-  const large = view((rows) => rows.get(rowKeys.event({ revision: Number(before), sub: 0 })));
-  store.node.view = (read) =>
-    view((rows) =>
-      read({
-        range: (from, below) => rows.range(from, below),
-        get: (key) => (key[0] === KIND.event && placeIn(key).revision === Number(before) + 1 ? large : rows.get(key)),
-      }),
-    );
+  const { events } = store.node.state.live;
+  const find = events.find.bind(events);
+  const { value, size } = events.require({ revision: Number(before), sub: 0 });
+  events.find = (place) => {
+    const event = find(place);
+    return event?.revision === Number(before) + 1 ? { ...event, value, size } : event;
+  };
   const { header } = await remove();
   await until(() => heard.at(-1)?.canceled === true);
   expect([keysIn(heard).length, heard.at(-1)?.compactRevision]).toEqual([1_001, header!.revision + 1n]);

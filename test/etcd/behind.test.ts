@@ -6,6 +6,7 @@ import { finished } from 'node:stream/promises';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { packIds } from '../../shared/kv/leases.ts';
 import {
   AuthService,
   ClusterService,
@@ -18,7 +19,6 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Result } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
@@ -51,8 +51,8 @@ beforeEach(async () => {
   });
   const { replicated } = learner.node.ports;
   const execute = replicated.execute.bind(replicated);
-  replicated.execute = (command, deadline) => {
-    const applied = execute(command, deadline);
+  replicated.execute = (...args) => {
+    const applied = execute(...args);
     apply();
     return applied;
   };
@@ -148,12 +148,9 @@ describe('no quorum is asked', () => {
     behind.token = ahead.token;
     catchUp();
     const granted = await behind.call(LeaseService.leaseGrant, { ID: 1n, TTL: 600n });
-    const renewed = await stores[1].served.change(callWith(behind.token), {
-      $case: 'leaseKeepAlive',
-      value: { ID: 1n },
-    });
+    const renewed = await stores[1].served.change(callWith(behind.token), { $case: 'renew', value: packIds([1n]) });
     expect([granted, await put(), await get(), await watch()]).toMatchObject([DONE, DONE, DONE, ['']]);
-    expect([renewed.error, quorumReads()]).toEqual(['', 0]);
+    expect([renewed.ttls, quorumReads()]).toEqual([[600], 0]);
   });
 
   test('for a token that a client still shows after users were switched off', async () => {
@@ -163,23 +160,23 @@ describe('no quorum is asked', () => {
     expect([await put(), await get(), quorumReads()]).toMatchObject([DONE, DONE, 0]);
   });
 
-  test('for a token without a revision, as earlier versions made them', async () => {
-    behind.token = ahead.token?.split('.').slice(0, 2).join('.');
+  test('to refuse a signed token of an earlier release', async () => {
+    behind.token = 'cm9vdA.c2lnbmF0dXJl.3';
     catchUp();
-    expect([await get(), quorumReads()]).toMatchObject([DONE, 0]);
+    expect([await get(), quorumReads()]).toEqual([INVALID, 0]);
   });
 });
 
 test('a forged token from the future costs one quorum read for a call, and one for all watches of a stream', async () => {
   catchUp();
-  behind.token = 'cm9vdA.forged.999999';
+  behind.token = 'forged.999999';
   expect(await get()).toEqual(INVALID);
   expect(new Set(await watch(20))).toEqual(new Set([`rpc error: code = Unauthenticated desc = ${INVALID.text}`]));
   expect(quorumReads()).toBe(2);
 });
 
 describe('a stream of renewals', () => {
-  const FORGED = 'cm9vdA.forged.999999';
+  const FORGED = 'forged.999999';
 
   /** Sends so many renewals. Returns how many were answered, and the text of the status. */
   function renew(count: number, token = FORGED): Promise<[number, string]> {
@@ -213,7 +210,7 @@ describe('a stream of renewals', () => {
 
   test('goes on behind a slow one, and is answered in order', async () => {
     const { served } = stores[1];
-    const done = Result.fromPartial({});
+    const done = { revision: 1 };
     let goOn = (): void => undefined;
     const change = jest
       .spyOn(served, 'change')

@@ -16,6 +16,7 @@ import type { Io } from '../../services/cli/io.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { ClientError } from '../../shared/client/index.ts';
+import { END_OF_ROWS, rowKey } from '../../shared/kv/rows.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
 import { paddingAfter, SNAPSHOT_START, writeRecord } from '../../shared/kv/snapshot.ts';
 import type { Recorded } from '../../shared/kv/snapshot.ts';
@@ -368,7 +369,7 @@ function afterSteps(after: (step: string) => Promise<void>): void {
   const submit = store.node.submit.bind(store.node);
   jest.spyOn(store.node, 'submit').mockImplementation(async (given, ...rest) => {
     const result = await submit(given, ...rest);
-    if (given.request?.$case === 'install') await after(given.request.value.request?.step?.$case ?? '');
+    if (given.request.$case === 'install') await after(given.request.value.step?.$case ?? '');
     return result;
   });
 }
@@ -391,8 +392,8 @@ test('an install that is interrupted changes nothing, gives its space back, and 
   const args = ['snapshot', 'restore', fileOf(LARGE)];
   expect(await synodctl(store.address, args, { signal: abort.signal })).toMatchObject({ code: 130 });
   expect([await keysOf(store), store.node.head.revision]).toEqual([[], 1]);
-  const [learner] = store.log.learners;
-  await until(() => learner!.store.view(store.node.log, (rows) => [...rows.range(Uint8Array.of(128))].length) === 0);
+  const { rows, head } = store.node.state;
+  await until(() => [...rows.range(rowKey(head.generation + 1, 0), END_OF_ROWS)].length === 0);
   expect(await synodctl(store.address, args)).toMatchObject({ code: 0 });
   expect(await keysOf(store)).toEqual(['a', 'b', 'c']);
 });

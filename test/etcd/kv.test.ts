@@ -99,9 +99,9 @@ describe('keys', () => {
   test('may have changed if Ctrl-C comes after the request was sent', async () => {
     const abort = new AbortController();
     const { change } = store.served;
-    store.served.change = (call, request) => {
+    store.served.change = (call, request, answer) => {
       abort.abort();
-      return change(call, request);
+      return change(call, request, answer);
     };
     const said = { code: 3, err: [expect.stringContaining('may have taken effect')] };
     expect(await synodctl(['kv', 'put', 'a', 'b'], { signal: abort.signal })).toMatchObject(said);
@@ -406,9 +406,9 @@ describe('what is held', () => {
   )('$args waits on when its learner was away', async ({ args }) => {
     const change = store.served.change.bind(store.served);
     let failures = 1;
-    store.served.change = async (call, request) => {
+    store.served.change = async (call, request, answer) => {
       if (request.$case === 'txn' && failures-- > 0) throw new SynodError('UNAVAILABLE', 'stopping', 'unknown');
-      return change(call, request);
+      return change(call, request, answer);
     };
     expect(await untilSaid('kv', ...args, '--ttl', '600')).toMatchObject({ code: 0, err: [] });
   });
@@ -469,15 +469,15 @@ describe('what is held', () => {
   )('$args is not taken with a lease that was given up while it waited, but with a new one', async ({ args }) => {
     const change = store.served.change.bind(store.served);
     const granted: string[] = [];
-    store.served.change = async (call, request) => {
+    store.served.change = async (call, request, answer) => {
       if (request.$case === 'leaseGrant') {
         granted.push(request.value.ID.toString(16));
-        return change(call, { ...request, value: { ...request.value, TTL: 1_000n } });
+        return change(call, { ...request, value: { ...request.value, TTL: 1_000n } }, answer);
       }
       // As in an outage: no renewal succeeds for longer than the first lease lives, and the store does not count this time.
       if (request.$case === 'renew' && granted.length === 1) throw new SynodError('UNAVAILABLE', 'no quorum');
       if (request.$case === 'txn') await until(() => granted.length > 1);
-      return change(call, request);
+      return change(call, request, answer);
     };
     const { code, out } = await untilSaid('kv', ...args, '--ttl', '2', '--json');
     const { key } = JSON.parse(out[0] ?? '') as { key: string };

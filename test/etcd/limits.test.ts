@@ -12,7 +12,6 @@ import { Http1Exchange } from '../../shared/rpc/http.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { namesOf } from '../../shared/kv/users.ts';
 import { AuthService, KVService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
@@ -107,14 +106,12 @@ test('requests that wait behind a watch keep nothing once their connection has e
   expect(store.streams).toBe(0);
 });
 
-test('a long list of roles is read in steps', async () => {
+test('a long list of roles is answered whole, and in order', async () => {
   const names = Array.from({ length: 1_200 }, (_, at) => String(at).padStart(4, '0'));
   await Promise.all(names.map((name) => store.served.change(new MemoryCall(), { $case: 'roleAdd', value: { name } })));
-  const listed = jest.spyOn(store.node.reads, 'snapshot');
   const caller = connectTo(store.address, { fromStatus: errorReader(store.address) });
   const list = (): Promise<unknown> => caller.unary(AuthService.roleList, {}, { timeoutMs: 60_000 });
-  expect([await list(), listed.mock.calls.length]).toMatchObject([{ roles: names }, 1]);
-  expect(store.node.view((rows) => [...namesOf(rows, 'role')].length)).toBe(2);
+  expect(await list()).toMatchObject({ roles: names });
   caller.close();
 });
 

@@ -2,12 +2,11 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import type { Client, ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import { readRights } from '../../shared/kv/rights.ts';
+import type { Change } from '../../shared/kv/command.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Request } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { grpcClient } from '../support/grpc-client.ts';
-import { utf8 } from '../support/store.ts';
+import { requestOf, utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from '../support/local-store.ts';
 import { Peer } from '../support/etcd-peer.ts';
@@ -20,8 +19,8 @@ let client: Client;
 let metadata: Metadata;
 
 async function asRoot($case: string, value: object): Promise<void> {
-  const authRevision = BigInt(store.node.view(readRights).revision);
-  await store.node.submit(Request.fromPartial({ user: 'root', authRevision, request: { $case, value } } as never));
+  const authRevision = BigInt(store.node.state.live.users.revision);
+  await store.node.submit(requestOf($case as Change['$case'], value, { user: 'root', authRevision }));
 }
 
 beforeEach(async () => {
@@ -35,7 +34,7 @@ beforeEach(async () => {
   await asRoot('userGrantRole', { user: 'root', role: 'root' });
   await asRoot('userGrantRole', { user: 'ann', role: 'r' });
   await asRoot('put', { key: utf8('a/1') });
-  await asRoot('authEnable', { tokenKey: utf8('key') });
+  await asRoot('authEnable', {});
   const login = await peer.call(rpc.AuthService.authenticate, { name: 'ann', password: 'secret' });
   peer.close();
   metadata = new Metadata();
@@ -94,7 +93,7 @@ describe.each([
   test('of nobody ends when users are switched on', async () => {
     await asRoot('authDisable', {});
     metadata = new Metadata();
-    expect(await firstAfter('authEnable', { tokenKey: utf8('key') })).toBe(DENIED);
+    expect(await firstAfter('authEnable', {})).toBe(DENIED);
   });
 
   test.each([

@@ -1,10 +1,13 @@
 /** Goal: members are added, taken over, promoted, updated and removed as in etcd. Method: a store on a log in memory, called by JSON. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { atOnce } from '../../shared/kv/steps.ts';
+import { oldStoreMachine } from '../../shared/kv/upgrade/machine.ts';
+import { membersOf } from '../../shared/kv/upgrade/members.ts';
 import { OwnMember } from '../../services/learner/etcd/own-member.ts';
-import { membersOf } from '../../shared/kv/members.ts';
 import { Member } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { Command as OldCommand } from '../../shared/wire/gen-store/synod/store/upgrade/v1/command.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { TestStore } from '../support/store.ts';
+import { MemoryRows, TestStore } from '../support/store.ts';
 import { LocalStore } from '../support/local-store.ts';
 
 let store: LocalStore;
@@ -40,12 +43,13 @@ const member = (call: string, body: object = {}): Promise<Answer> => post(`clust
 const add = async (url: string, isLearner = false): Promise<string> =>
   (await member('add', { peerURLs: [url], isLearner })).member!.ID;
 const refusal = (code: number, text: string): Record<string, unknown> => ({ code, message: `etcdserver: ${text}` });
+const members = (): Member[] => [...store.node.state.members.all];
 /** One start of a learner. */
 const learner = (id: number): OwnMember => new OwnMember(store.served, id, BigInt, silentLog);
 
 test('a learner that has moved names its new URL before it has entered it', async () => {
   await learner(1).publish('http://old:2379');
-  const listed = learner(1).withSelf(store.node.view(membersOf), 'http://new:2379');
+  const listed = learner(1).withSelf(members(), 'http://new:2379');
   expect(listed.flatMap(({ clientURLs }) => clientURLs)).toEqual(['http://new:2379']);
 });
 
@@ -56,7 +60,7 @@ test.each([
 ])('with a member at %s, a learner at %s leaves %d in the list', async (added, url, count) => {
   await add(added);
   await learner(1).publish(url);
-  expect(store.node.view(membersOf)).toHaveLength(count);
+  expect(members()).toHaveLength(count);
 });
 
 test.each(['http://主机:2380', 'http://主机\\@[:1'])(
@@ -70,14 +74,13 @@ test.each(['http://主机:2380', 'http://主机\\@[:1'])(
 );
 
 const names = (): string[] =>
-  store.node
-    .view(membersOf)
+  members()
     .map(({ name }) => name)
     .sort();
 
 test('a learner names itself before it has entered the list, once, and not after it was removed', async () => {
   const [own, url] = [learner(1), 'http://a:2379'];
-  const listed = (): Member[] => own.withSelf(store.node.view(membersOf), url);
+  const listed = (): Member[] => own.withSelf(members(), url);
   const before = listed();
   expect(before).toMatchObject([{ name: 'learner-1', clientURLs: [url] }]);
   await own.publish(url);
@@ -168,11 +171,14 @@ test('of two removals at once, one is refused if no member would be left', async
 });
 
 test('a stored command of version 4 removes the last member', () => {
-  const rows = new TestStore();
-  rows.run({ $case: 'publish', value: Member.fromPartial({ ID: 1n, name: 'learner-1' }) });
-  const request = { $case: 'memberRemove', value: { ID: 1n } } as const;
-  rows.apply({ version: 4, requests: [{ user: '', authRevision: 0n, request }] });
-  expect(membersOf(rows.rows)).toEqual([]);
+  const [rows, machine] = [new MemoryRows(), oldStoreMachine(Infinity)];
+  const countAfter = (request: object): number => {
+    const command = OldCommand.fromPartial({ version: 4, requests: [{ request }] } as never);
+    atOnce(machine.apply(OldCommand.encode(command).finish(), rows) as Generator<void, Uint8Array>);
+    return membersOf(rows).length;
+  };
+  expect(countAfter({ $case: 'publish', value: { ID: 1n, name: 'learner-1' } })).toBe(1);
+  expect(countAfter({ $case: 'memberRemove', value: { ID: 1n } })).toBe(0);
 });
 
 test.each(['add', 'remove'])('%s succeeds if the token ends after the change is applied', async (call) => {
@@ -223,14 +229,6 @@ test('where there are users, only root changes members, and learners still take 
   await add('http://c:1');
   await learner(3).publish('http://c:1');
   expect(names()).toEqual(['learner-3']);
-});
-
-test('the list of members, which may be long, is read in the turn of its caller', async () => {
-  const views = jest.spyOn(store.node, 'view');
-  await add('http://a:1');
-  await post('maintenance/status');
-  expect(views.mock.calls.length).toBeGreaterThan(0);
-  expect(views.mock.calls.filter(([read]) => read === membersOf)).toEqual([]);
 });
 
 test('the log gives a member to one learner, and a learner one member; a hundred may be unstarted', () => {

@@ -13,7 +13,6 @@ import { Installer } from '../../services/cli/store/installer.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { endedWatchError } from '../../shared/client/store/errors.ts';
 import { isSwept } from '../../shared/kv/compaction.ts';
-import { stagedBytes } from '../../shared/kv/install.ts';
 import { AuthService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../support/cluster.ts';
@@ -70,7 +69,7 @@ async function kv(at: LocalStore, ...args: string[]): Promise<string[]> {
 }
 const allOf = (at: LocalStore): Promise<string[]> => kv(at, 'get', '', '--prefix', '--json');
 const keysOf = (at: LocalStore): Promise<string[]> => kv(at, 'get', '', '--prefix', '--keys-only');
-const staged = (): number => store.node.view((rows) => stagedBytes(rows, 1n));
+const staged = (): number => store.node.state.staged?.events.bytes ?? 0;
 
 /** Once, when the switch has begun and waited, and has yet to read leases and the last revision. */
 function beforeLeasesAreRead(act: () => Promise<unknown>): void {

@@ -60,10 +60,10 @@ afterEach(async () => {
 /** The next transaction that writes ends with outcome unknown, after `meanwhile`. */
 function loseAnswer({ takesEffect = true, meanwhile = (): Promise<unknown> => Promise.resolve() } = {}): void {
   const change = store.served.change.bind(store.served);
-  store.served.change = async (call, request) => {
-    if (request.$case !== 'txn') return change(call, request);
+  store.served.change = async (call, request, answer) => {
+    if (request.$case !== 'txn') return change(call, request, answer);
     store.served.change = change;
-    if (takesEffect) await change(call, request);
+    if (takesEffect) await change(call, request, answer);
     await meanwhile();
     throw new SynodError('UNAVAILABLE', 'this learner is stopping', 'unknown');
   };
@@ -240,7 +240,7 @@ test('a learner that hears no quorum refuses the list of members only to a calle
 
 test('a client that meets another store at its address says so, and sends nothing more there', async () => {
   const { revision } = await synod.store.put('k', 'old');
-  Object.assign(store.served.identity, { cluster: 17n });
+  store.served.identity = { ...store.served.identity, cluster: 17n };
   await expect(next(synod.watch('k', { from: revision }))).rejects.toThrow('another store answers at');
   await expect(synod.store.put('k', 'new')).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'none' });
   expect((await client().store.get('k'))?.text).toBe('old');
@@ -249,9 +249,9 @@ test('a client that meets another store at its address says so, and sends nothin
 test('a client that has met another store goes on when its own is back', async () => {
   await synod.store.put('k', 'old');
   const { cluster } = store.served.identity;
-  Object.assign(store.served.identity, { cluster: 17n });
+  store.served.identity = { ...store.served.identity, cluster: 17n };
   await expect(synod.store.get('k')).rejects.toThrow('another store answers at');
-  Object.assign(store.served.identity, { cluster });
+  store.served.identity = { ...store.served.identity, cluster };
   expect((await synod.store.get('k'))?.text).toBe('old');
 });
 
@@ -326,7 +326,7 @@ test('a client that has had answers hears at once that its store is gone', async
 test('a client asks which store it is before it writes on a new connection', async () => {
   await raw.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k'), value: utf8('old') }), { effect: 'once' });
   (await raw.connection()).renew();
-  Object.assign(store.served.identity, { cluster: 17n });
+  store.served.identity = { ...store.served.identity, cluster: 17n };
   const put = raw.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k'), value: utf8('new') }), {
     effect: 'once',
   });
@@ -340,7 +340,7 @@ test('an answer on the spare connection does not vouch for the new one', async (
   await expect(raw.using(() => Promise.reject(late))).rejects.toThrow('late');
   const answer = { header: store.served.header() };
   raw.heard(old, answer);
-  Object.assign(store.served.identity, { cluster: 17n });
+  store.served.identity = { ...store.served.identity, cluster: 17n };
   await expect(raw.connection()).rejects.toThrow('another store answers');
   raw.heard(old, answer);
   await expect(raw.connection()).rejects.toThrow('another store answers');
@@ -401,7 +401,7 @@ describe('a lock', () => {
     const change = store.served.change.bind(store.served);
     let speak = (): void => undefined;
     const silence = new Promise<void>((resolve) => (speak = resolve));
-    store.served.change = (call, request) => silence.then(() => change(call, request));
+    store.served.change = (call, request, answer) => silence.then(() => change(call, request, answer));
     abort.abort();
     await expect(waiting).rejects.toMatchObject({ code: 'CANCELLED' });
     await lock.release({ signal: lock.signal });

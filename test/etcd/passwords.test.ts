@@ -1,7 +1,6 @@
 /** Passwords are kept and checked as in etcd, so that users can move between the two. */
 import { scryptSync } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { userOf } from '../../shared/kv/rights.ts';
 import { AuthService as Auth } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { MemoryCall } from '../support/calls.ts';
 import { Peer } from '../support/etcd-peer.ts';
@@ -26,7 +25,7 @@ afterEach(async () => {
 });
 
 const ann = (password: string, hash = ''): object => ({ name: 'ann', password, hashedPassword: btoa(hash) });
-const kept = (name: string): string => store.node.view((rows) => Buffer.from(userOf(rows, name)!.password).toString());
+const kept = (name: string): string => Buffer.from(store.node.state.live.users.user(name)!.password).toString();
 const logsIn = async (password: string): Promise<boolean> =>
   'token' in ((await client.call(Auth.authenticate, { name: 'ann', password })) as object);
 

@@ -48,8 +48,7 @@ describe.each(['off', 'on'])('while login is %s', (login) => {
 
   test('a snapshot has the hashes only for root and operators', async () => {
     const { served } = store;
-    const may = (call: Call): Promise<boolean> =>
-      served.look(call, 'serializable', (rows) => isPrivileged(served, rows, call));
+    const may = (call: Call): Promise<boolean> => served.look(call, 'serializable', () => isPrivileged(served, call));
     expect(await whoMay(may)).toEqual(PRIVILEGED);
   });
 

@@ -7,6 +7,8 @@ import { connect } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { Refusal } from '../../shared/kv/errors.ts';
+import { Reader } from '../../shared/kv/reader.ts';
 import type { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import type { LeaderResponse } from '../../shared/wire/gen-store/etcd/election.ts';
@@ -31,8 +33,6 @@ import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/w
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
 import { enqueue, waitUntilFirst } from '../../services/learner/etcd/lock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import { Access } from '../../shared/kv/rights.ts';
-import { KIND } from '../../shared/kv/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
@@ -79,6 +79,7 @@ test('a plain get answers as the range that holds only its key', async () => {
     }
 });
 
+const countAlarms = (): number => store.node.state.members.alarms.length;
 const contextOf = ({ cancelled = false, caller }: { cancelled?: boolean; caller?: Caller }): Call =>
   Object.assign(new MemoryCall(caller && { caller }), { isCancelled: cancelled });
 
@@ -94,7 +95,7 @@ test.each([
   const { settings } = store.served;
   store.served.settings = { ...settings, quotaBytes: 10, quotaNow: () => Promise.resolve(quota) };
   await put('k', 'more than ten bytes');
-  expect(store.node.head.full).toBe(alarms);
+  expect(countAlarms()).toBe(alarms);
 });
 
 test.each([
@@ -106,7 +107,20 @@ test.each([
   const value = PutRequest.fromPartial({ key: utf8('k'), ignoreValue: true });
   const copy = (): Promise<unknown> => store.served.change(contextOf({}), { $case: 'put', value });
   await Promise.allSettled(Array.from({ length: 60 }, copy));
-  expect([store.node.head.full > 0, store.node.head.bytes < 20_000_000]).toEqual([areStopped, areStopped]);
+  expect([store.node.state.members.isFull, store.node.state.live.events.bytes < 20_000_000]).toEqual([
+    areStopped,
+    areStopped,
+  ]);
+});
+
+test('a change whose answer is ended by a compaction does not look refused', async () => {
+  await put('a');
+  const read = jest.spyOn(Reader.prototype, 'eventOf').mockImplementation(() => {
+    throw new Refusal('mvcc: required revision has been compacted');
+  });
+  const answer = await client.call(KVService.put, PutRequest.fromPartial({ key: utf8('a'), prevKv: true }));
+  read.mockRestore();
+  expect([answer, store.node.head.revision]).toEqual([{ code: 14, text: 'etcdserver: request timed out' }, 3]);
 });
 
 describe('a lock', () => {
@@ -253,17 +267,7 @@ test('who observes an election hears of each leader in turn, and values of other
     await grant(id);
     await put(`e/${id}`, `by ${id}`);
   }
-  const { node } = store;
-  const run = node.reads.run.bind(node.reads);
-  let values = 0;
-  node.reads.run = (call, work) =>
-    run(call, (rows, head) => {
-      const get = (key: Uint8Array): Uint8Array | undefined => {
-        if (key[0] === KIND.event) values++;
-        return rows.get(key);
-      };
-      return work({ get, range: rows.range.bind(rows) }, head);
-    });
+  const values = jest.spyOn(Reader.prototype, 'eventOf');
   const caller = grpcClient(store.address);
   const { path, requestSerialize, responseDeserialize } = ElectionService.observe;
   const heard: string[] = [];
@@ -281,7 +285,8 @@ test('who observes an election hears of each leader in turn, and values of other
   await until(() => heard.length === 4);
   expect(heard).toEqual(['by 1', 'again', 'later', 'back']);
   // What each of the three leaders said first.
-  expect(values).toBe(3);
+  expect(values).toHaveBeenCalledTimes(3);
+  values.mockRestore();
   caller.close();
 });
 
@@ -383,7 +388,7 @@ test('pages for monitors say whether this learner is alive, and whether the clus
   store.node.barrier = fail;
   expect(await codes([...alive, ...reading, ...deciding])).toEqual([200, 200, 200, 200, 503, 503, 503]);
   expect(await codeOf('/readyz/data_corruption')).toBe(200);
-  store.node.requireUnstopped = () => {
+  store.node.view = () => {
     throw new SynodError('FAILED_PRECONDITION', 'the digests differ');
   };
   expect(await codeOf('/readyz/data_corruption')).toBe(503);
@@ -455,35 +460,13 @@ describe('with users', () => {
       const role = name.startsWith('reader') ? 'reader' : 'client';
       const call = contextOf({ caller: { role, id: undefined, name } });
       try {
-        store.node.view((rows) => {
-          store.served.accessOf(rows, call).manage();
-        });
+        store.served.accessOf(call).manage();
         return true;
       } catch {
         return false;
       }
     };
     expect(['client root', 'reader root', 'client shop', 'client'].map(mayManage)).toEqual([true, false, false, false]);
-  });
-
-  test.each([
-    ['txn', 20_000, 1],
-    ['txn', 20_001, 0],
-    ['put', 20_000, 1],
-    ['put', 20_001, 0],
-  ] as const)('a %s whose leases take %i searches is proposed %i times', async (kind, searches, times) => {
-    client.token = await enable();
-    const change = jest.spyOn(store.node, 'submit');
-    const spies = [
-      jest.spyOn(Access.prototype, 'searches', 'get').mockReturnValue(searches),
-      jest.spyOn(Access.prototype, kind).mockImplementation(function* () {
-        yield;
-      }),
-    ];
-    const success = [{ request: { $case: 'requestPut', value: { key: utf8('a') } } } as const];
-    await (kind === 'put' ? put('a') : client.call(KVService.txn, TxnRequest.fromPartial({ success })));
-    for (const spy of spies) spy.mockRestore();
-    expect(change).toHaveBeenCalledTimes(times);
   });
 
   test('the learner is told who changes users or members, but not who writes or lacks the right', async () => {
@@ -601,7 +584,7 @@ describe('a full store', () => {
       learner!.apply();
       return linearizable();
     };
-    expect(store.node.head.full).toBe(1);
+    expect(countAlarms()).toBe(1);
     expect(await put('a')).toMatchObject({ header: { revision: '2' } });
   });
 
@@ -615,15 +598,13 @@ describe('a full store', () => {
     await put('a', 'x'.repeat(40_000));
     expect(await call()).toMatchObject({ header: { revision: '3' } });
     expect(await call()).toEqual(full);
-    expect(store.node.head.bytes).toBeLessThan(100_000);
+    expect(store.node.state.live.events.bytes).toBeLessThan(100_000);
   });
 });
 
 test('a store on a disk that is nearly full takes no more, and still deletes', async () => {
   await put('a');
-  Object.defineProperty(store.node, 'disk', { value: 'short for now', configurable: true });
-  expect([await put('b'), store.node.head.full]).toMatchObject([{ code: 8 }, 0]);
-  Object.defineProperty(store.node, 'disk', { value: 'nearly full' });
+  Object.defineProperty(store.node, 'shortage', { value: 'disk' });
   expect(await put('b')).toEqual({ code: 8, text: 'etcdserver: mvcc: database space exceeded' });
   expect(await client.call(KVService.deleteRange, DeleteRangeRequest.fromPartial({ key: utf8('a') }))).toMatchObject({
     deleted: '1',
@@ -633,17 +614,20 @@ test('a store on a disk that is nearly full takes no more, and still deletes', a
 test.each([
   { left: 150, causes: [] },
   { left: 149, causes: ['disk'] },
-])('a store leaves space for a deletion, and says why it raises the alarm ($left left)', async ({ left, causes }) => {
-  client.close();
-  await store.stop();
-  const told: string[] = [];
-  store = await LocalStore.start({ onNoSpace: (cause) => told.push(cause) });
-  client = new Peer(store.address);
-  const space = { left, pinned: 0, forDeletion: 50, margin: 100 };
-  for (const learner of store.log.learners) Object.defineProperty(learner.store, 'space', { value: space });
-  await put('a');
-  expect([told, store.node.head.full]).toEqual([causes, causes.length]);
-});
+])(
+  'a store leaves the reserve of its disk, and says why it raises the alarm ($left left)',
+  async ({ left, causes }) => {
+    client.close();
+    await store.stop();
+    const told: string[] = [];
+    store = await LocalStore.start({ onNoSpace: (cause) => told.push(cause) });
+    client = new Peer(store.address);
+    const space = { left, reserve: 150 };
+    for (const learner of store.log.learners) Object.defineProperty(learner.replica, 'space', { value: space });
+    await put('a');
+    expect([told, countAlarms()]).toEqual([causes, causes.length]);
+  },
+);
 
 describe('HTTP/1 at the same port', () => {
   function post(
@@ -842,8 +826,9 @@ describe('HTTP/1 at the same port', () => {
 test('a renewal at a learner that has just started names no revision from before it caught up', async () => {
   await grant(1n);
   // Catching up applies what it had shown before, and not saved.
-  jest.spyOn(store.node, 'isCurrent', 'get').mockReturnValueOnce(false);
+  store.node.isCurrent = false;
   jest.spyOn(store.node, 'ready').mockImplementationOnce(async () => {
+    store.node.isCurrent = true;
     await put('shown before');
   });
   const { path, requestSerialize, responseDeserialize } = LeaseService.leaseKeepAlive;

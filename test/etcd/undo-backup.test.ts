@@ -26,7 +26,7 @@ beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'synod-undo-'));
   mkdirSync(join(folder, 'scratch'));
   [store, followed] = [await LocalStore.start(), await Followed.open()];
-  Object.assign(store.served.identity, { cluster: storeIdOf(followed.cluster, STORE) });
+  store.served.identity = { ...store.served.identity, cluster: storeIdOf(followed.cluster, STORE) };
   const follower = followed.follower(await openTarget(join(folder, 'backup'), {}));
   followed.put('a', 'a/1', 'a/2', 'a0');
   await followed.rounds(follower, 3);
@@ -60,7 +60,7 @@ test('names the nearest time if the backup lacks the one that is asked for', asy
 });
 
 test('writes into another store only on request', async () => {
-  Object.assign(store.served.identity, { cluster: storeIdOf('another', STORE) });
+  store.served.identity = { ...store.served.identity, cluster: storeIdOf('another', STORE) };
   expect(await undo('--all', '--to', time)).toEqual({
     code: 1,
     out: [],

@@ -67,15 +67,18 @@ export class Batcher {
     this.#store = store;
   }
 
-  /** Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
-  submit<T>(request: Request, sender: Sender, answer: Answering<T>): Promise<T> {
+  /**
+   * Rejects with a Refusal, or with a SynodError that says whether the outcome is known. `growth` is the number of bytes that the
+   * request adds to the store. It exceeds the size of a request that copies values, and a command must not hold many of those.
+   */
+  submit<T>(request: Request, sender: Sender, answer: Answering<T>, growth = 0): Promise<T> {
     const change = request.request;
     const { caller, tag, body } = encodeRequest(request);
     // The step of an install has a limit of its own, with room for the revisions of the largest key.
     if (body.length + (tag && 4) > REQUEST_BYTES_MAX && change.$case !== 'install')
       return Promise.reject(new Refusal('request is too large'));
     const operations = change.$case === 'txn' ? Math.max(1, countOps(change.value)) : 1;
-    const weight = Math.max(caller.length + body.length, operations * OPERATION_BYTES);
+    const weight = Math.max(caller.length + body.length, operations * OPERATION_BYTES, growth);
     return new Promise((resolve, reject) => {
       const pending = {
         caller,

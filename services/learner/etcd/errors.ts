@@ -49,7 +49,8 @@ function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefine
       return { code: codeNumber('RESOURCE_EXHAUSTED'), details: 'etcdserver: too many requests' };
     case 'PERMISSION_DENIED':
     case 'UNAUTHENTICATED':
-      // Clients of etcd take these as final: nothing was done.
+    case 'OUT_OF_RANGE':
+      // Clients of etcd conclude from these that nothing was done. But a compaction may also end the answer to a change.
       return error.outcome === 'none' ? undefined : LATE;
     case 'DATA_LOSS':
       return { code: codeNumber('DATA_LOSS'), details: 'etcdserver: corrupt cluster' };

@@ -26,7 +26,8 @@ export function leaseService(store: ServedStore): ServedService {
       return new KeepAlive(store, stream);
     },
     leaseTimeToLive: async ({ ID, keys: withKeys }, call) => {
-      const found = await store.read(call, 'linearizable', function* (state, _access, hold) {
+      const found = await store.read(call, 'linearizable', function* (state, access, hold) {
+        access.identify();
         // A long request may have detached some of the keys, at a revision that nobody can see yet.
         while (withKeys && state.isChanging) yield;
         const { leases } = state.live;

@@ -69,7 +69,7 @@ export class StoreNode {
   #state: StoreState | undefined;
   /** It stands for the store until the log has its first command. */
   #empty: StoreState | undefined;
-  #converting: Promise<void> | undefined;
+  #isConverting = false;
   /** What the listeners have heard of: the revision of the keys, and the state of the users. */
   #seen = { revision: 0, users: '' };
   #round = { slots: -1, readAt: -Infinity, round: 0 };
@@ -195,8 +195,9 @@ export class StoreNode {
     request: Request,
     sender = THIS_LEARNER,
     answer: Answering<T> = (result) => result as T,
+    growth = 0,
   ): Promise<T> {
-    return (request.request.$case === 'renew' ? this.#renewals : this.#changes).submit(request, sender, answer);
+    return (request.request.$case === 'renew' ? this.#renewals : this.#changes).submit(request, sender, answer, growth);
   }
 
   /** Proposes one command. Even without requests it moves the clock, by the time that this learner has measured or by `advance`. */
@@ -294,10 +295,12 @@ export class StoreNode {
 
   /** Any command converts a store that an earlier release has written. */
   async #untilReadable(timeoutMs: number): Promise<void> {
-    if (this.ports.learner.replica.hasOldStore(this.log))
-      this.#converting ??= this.propose([], 0)
+    if (this.ports.learner.replica.hasOldStore(this.log) && !this.#isConverting) {
+      this.#isConverting = true;
+      void this.propose([], 0)
         .catch(() => undefined)
-        .finally(() => (this.#converting = undefined));
+        .finally(() => (this.#isConverting = false));
+    }
     await this.until(() => true, timeoutMs).catch(() => undefined);
     this.view(() => undefined);
   }

@@ -133,11 +133,8 @@ export class ServedStore {
     const login = isManaged && user !== '' ? this.#logins.get(call) : undefined;
     if (isManaged && MANAGING.test(change.$case)) this.settings.onManaging?.(change.$case, user, call);
     const loginRevision = login ? BigInt(login.revision) : undefined;
-    const answered = await node.submit(
-      { user, authRevision: BigInt(revision), loginRevision, request: change },
-      call,
-      answer,
-    );
+    const request = { user, authRevision: BigInt(revision), loginRevision, request: change };
+    const answered = await node.submit(request, call, answer, growth);
     // Requests that came together have all found room, and only the alarm stops those that still wait. If it fails, the next tries again.
     if (growth > 0 && (node.known?.live.events.bytes ?? 0) >= this.settings.quotaBytes)
       this.#quota.raiseAlarm(0).catch(() => undefined);

@@ -4,7 +4,7 @@ import { expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { errorReader } from '../../../shared/client/errors.ts';
 import { endedWatchError, readerOf } from '../../../shared/client/store/errors.ts';
-import { refusalOf } from '../../../shared/kv/errors.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
 import type { ReceivedStatus } from '../../../shared/wire/status.ts';
 
@@ -37,7 +37,7 @@ test.each([
   ['permission denied', 'permission-denied'],
   ['key not found', undefined],
 ])('"%s" of a store has the reason %s, in a status and at the end of a watch', (text, reason) => {
-  const refusal = refusalOf(text);
+  const refusal = new Refusal(text as Refusal['text']);
   expect(readerOf('a:1', {})(received(refusal)).reason).toBe(reason);
   expect(endedWatchError(`rpc error: code = Unknown desc = ${refusal.message}`).reason).toBe(reason);
 });

@@ -2,7 +2,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Barrier } from '../../../../services/learner/barrier.ts';
-import type { BarrierPorts } from '../../../../services/learner/barrier.ts';
 import { ReadIndex } from '../../../../services/learner/read-index.ts';
 import { Waiting } from '../../../../services/learner/waiting.ts';
 import { Learner } from '../../../../shared/paxos/learner.ts';
@@ -84,9 +83,9 @@ describe('a learner in a new configuration', () => {
       connected: () => 3,
       send: (_, asked) => (id = asked.id),
     });
-    const ports = { readIndex: tips, clock, waiting: new Waiting(clock), waitsFor: () => '' };
-    const empty = { store: { progress: () => undefined }, stopped: { require: () => undefined } };
-    const barrier = new Barrier({ ...ports, ...empty } as unknown as BarrierPorts);
+    const empty = { replica: { progress: () => undefined }, followed: { requireUnstopped: () => undefined } };
+    const node = { ...empty, waiting: new Waiting(clock), missing: { isLost: () => false }, whyLate: () => '' };
+    const barrier = new Barrier(node as never, tips, clock);
     return {
       read: barrier.linearizable(LOG, Infinity, 1_000),
       answer: async (slots) => {

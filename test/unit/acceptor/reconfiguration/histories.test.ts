@@ -12,7 +12,6 @@ import type { AcceptorRecord } from '../../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../../shared/paxos/phase1.ts';
 import { majority } from '../../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../../shared/paxos/quorum/setting.ts';
-import { RowBuffer } from '../../../../shared/replica/buffer.ts';
 import { KnownAcceptors } from '../../../../shared/replica/known-acceptors.ts';
 import type { Rows } from '../../../../shared/replica/rows.ts';
 import { headerIn } from '../../../../shared/wire/codec/header.ts';
@@ -358,8 +357,8 @@ describe('13: the new disk is refused', () => {
   /** A learner that knew start 17 of the lost disk comes to its replacement. */
   async function endsOfReplacement(doesForget: boolean): Promise<string[]> {
     const cluster = await Cluster.formed();
-    const rows = { get: () => undefined, range: () => [] } as unknown as Rows;
-    const known = new KnownAcceptors(rows, new RowBuffer(rows), () => undefined);
+    const rows = { get: () => undefined, range: () => [], put: () => undefined } as unknown as Rows;
+    const known = new KnownAcceptors(rows);
     known.remember(3, OLD);
     const second = await cluster.replace(3);
     if (doesForget) known.keepLater(second);
