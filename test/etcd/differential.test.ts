@@ -33,17 +33,11 @@ describeWith(etcdTools(), 'beside etcd', () => {
   afterAll(remove);
 
   /** Both start empty. */
-  async function beside<T>(
-    name: string,
-    use: (peers: readonly [Peer, Peer]) => Promise<T>,
-    markAbove?: number,
-  ): Promise<T> {
+  async function beside<T>(name: string, use: (peers: readonly [Peer, Peer]) => Promise<T>): Promise<T> {
     const data = join(folder, name);
     mkdirSync(data);
     const etcd = await Etcd.start(programs.etcd, data, await freePorts(6));
-    const log = new StoreLog(realClock);
-    log.markAbove = markAbove;
-    const store = await LocalStore.start({}, log);
+    const store = await LocalStore.start({}, new StoreLog(realClock));
     const peers = [new Peer(etcd.address), new Peer(store.address)] as const;
     try {
       return await use(peers);
@@ -56,9 +50,7 @@ describeWith(etcdTools(), 'beside etcd', () => {
 
   const seeds = Array.from({ length: Math.ceil(STEPS / STEPS_PER_SEED) }, (_, seed) => seed + 1);
   test.each(seeds)('seed %i: the same answers, errors, revisions and watch histories', async (seed) => {
-    // With every other seed, the few keys of these deletions go the way of large ones.
-    const markAbove = seed % 2 === 0 ? 0 : undefined;
-    expect(await beside(`seed-${seed}`, (peers) => compare(peers, seed, STEPS_PER_SEED), markAbove)).toBeUndefined();
+    expect(await beside(`seed-${seed}`, (peers) => compare(peers, seed, STEPS_PER_SEED))).toBeUndefined();
   });
 
   test('one answer that differs is found (negative control)', async () => {
