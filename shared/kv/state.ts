@@ -77,7 +77,9 @@ export class StoreState {
   }
 
   saveInstalls(): void {
-    this.rows.set(INSTALLS_KEY, encodeJson(this.installs));
+    // The row must be the same at all learners, and the order of properties depends on when this one was loaded.
+    const { last, staged, published } = this.installs;
+    this.rows.set(INSTALLS_KEY, encodeJson({ last, staged, published }));
   }
 
   /** The replica has replaced or dropped these rows, so reads that are under way must end. */

@@ -10,7 +10,7 @@ import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { Event, Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
-import { TestStore, utf8 } from '../../support/store.ts';
+import { requestOf, TestStore, utf8 } from '../../support/store.ts';
 
 const NOW = Date.UTC(2027, 0, 1);
 
@@ -199,4 +199,14 @@ describe('the first revision', () => {
     expect(firstRevisionAfter(known, Date.UTC(9999, 0, 1))).toBe(LIMITS.firstRevisionMax);
     expect(firstRevisionAfter(LIMITS.firstRevisionMax, NOW)).toBeGreaterThan(LIMITS.firstRevisionMax + 1);
   });
+});
+
+test('a store that has restarted between two installs has the same rows as one that has not', () => {
+  const [running, restarted] = [new TestStore(), new TestStore()];
+  const begins = { step: { $case: 'begin', value: { replace: true } } };
+  for (const request of [begins, { id: 1n, step: { $case: 'publish', value: { parts: 0 } } }, begins]) {
+    restarted.restart();
+    for (const each of [running, restarted]) each.run(requestOf('install', request).request);
+    expect(restarted.rows.saved.equals(running.rows.saved)).toBe(true);
+  }
 });
