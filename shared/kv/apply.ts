@@ -48,6 +48,8 @@ export interface Outcome {
   readonly results: readonly (Result | Refusal)[];
   /** The clock of leases, if the command has advanced it. */
   readonly clock: number | undefined;
+  /** When the command was made, by the clock of the learner that proposed it. */
+  readonly unixMs: number;
   /** A reader of the generation in which the command began. */
   readonly reader: Reader;
 }
@@ -63,10 +65,11 @@ interface Context {
 export function* applyCommand(store: StoreState, command: Command, lastRevision = Infinity): Steps<Outcome> {
   const { head } = store;
   const reader = Reader.at(store);
-  if (head.revision >= lastRevision) return { requests: [], results: [], clock: undefined, reader };
+  const unixMs = Number(command.unixMs);
+  if (head.revision >= lastRevision) return { requests: [], results: [], clock: undefined, unixMs, reader };
   head.round = Math.max(head.round, Number(command.round));
   const clock = new LeaseClock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
-  const context: Context = { store, clock, unixMs: Number(command.unixMs) };
+  const context: Context = { store, clock, unixMs };
   if (command.sweep > 0) sweep(store, command.sweep);
   const results: (Result | Refusal)[] = [];
   for (const request of command.requests) {
@@ -74,7 +77,7 @@ export function* applyCommand(store: StoreState, command: Command, lastRevision 
     try {
       const change = admitRequest(store, request);
       // A put never pauses, and is too frequent to pay for a generator.
-      const author = { unixMs: context.unixMs, user: request.user === '' ? NO_AUTHOR.user : encodeText(request.user) };
+      const author = { unixMs, user: request.user === '' ? NO_AUTHOR.user : encodeText(request.user) };
       results.push(change.$case === 'put' ? put(store, change, author) : yield* perform(context, change, author));
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
@@ -88,7 +91,7 @@ export function* applyCommand(store: StoreState, command: Command, lastRevision 
   store.staged?.leases.save();
   clock.finish(store.live.leases.nextDeadline);
   store.rows.set(HEAD_KEY, encodeHead(head));
-  return { requests: command.requests, results, clock: clock.isMoved ? head.clock : undefined, reader };
+  return { requests: command.requests, results, clock: clock.isMoved ? head.clock : undefined, unixMs, reader };
 }
 
 function admitRequest(store: StoreState, request: Request): Change {

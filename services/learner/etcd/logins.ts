@@ -26,8 +26,9 @@ export class Logins {
     this.#clock = clock;
   }
 
-  /** Notes the logins of a command that was just applied. */
-  add({ requests, results }: Outcome): void {
+  /** Notes the logins of a command that was just applied, unless it is old: a learner that catches up must not revive their tokens. */
+  add({ requests, results, unixMs }: Outcome, nowUnixMs: number): void {
+    if (nowUnixMs - unixMs >= TOKEN_MS) return;
     for (const [at, { request, user, loginRevision }] of requests.entries()) {
       if (request?.$case !== 'login' || results[at] instanceof Refusal) continue;
       const usedAt = this.#clock.now();

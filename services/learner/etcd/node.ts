@@ -246,7 +246,7 @@ export class StoreNode {
   /** Call it after every command: a compaction may follow at once, and synced watches must have had everything by then. */
   applied(slot: number, outcome: Outcome): void {
     const { revision: before } = this.#seen;
-    this.logins.add(outcome);
+    this.logins.add(outcome, this.ports.unixMs());
     this.#look();
     const { revision } = this.#seen;
     if (before > 0)

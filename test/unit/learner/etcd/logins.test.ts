@@ -2,7 +2,7 @@
  * Goal: tokens are random, end five minutes after their last use at a learner, and cannot be made from the log. Method: the handlers
  * of two learners on a log in memory, with a clock that the test moves.
  */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { authService } from '../../../../services/learner/etcd/auth.ts';
 import { hashToken } from '../../../../services/learner/etcd/logins.ts';
 import type { ServedStore } from '../../../../services/learner/etcd/served-store.ts';
@@ -92,4 +92,12 @@ test('the log holds the hash of a token, and not the token; the hash does not se
   ]);
   for (const made of [hash.toString('base64'), `${hash.toString('base64url')}.${revision}`])
     await expect(put(first, made)).rejects.toThrow(INVALID);
+});
+
+test('a learner that catches up does not accept the tokens of logins that are long past', async () => {
+  const token = await logIn();
+  await put(servedStore((await log.join(3)).node), token);
+  const later = jest.spyOn(Date, 'now').mockReturnValue(Date.now() + 300_000);
+  const late = servedStore((await log.join(4).finally(() => later.mockRestore())).node);
+  await expect(put(late, token)).rejects.toThrow(INVALID);
 });
