@@ -47,6 +47,7 @@ import type {
   Stopped,
   StoredEntry,
 } from './types.ts';
+import type { Room } from './upgrade/old-store.ts';
 
 export interface ReplicaOptions {
   /** The id of the disk is used only if the replica is new. */
@@ -81,6 +82,7 @@ export class Replica {
   readonly #rows: Rows;
   readonly #saver: Saver;
   readonly #context: LogContext;
+  #wasChecked = false;
   readonly #numbers: LogNumbers;
   readonly #logs = new Map<string, StoredLog>();
   /** The few of them that have a state machine or a store. */
@@ -110,8 +112,7 @@ export class Replica {
       checkpoints: { ...CHECKPOINT_SPACING, ...options.checkpoints },
       untidy: new Set(),
       lastRevision: (log) => (log === upTo?.log ? upTo.revision : Infinity),
-      indexBytesLeft: () => this.indexBytesMax - this.indexBytes,
-      diskBytesLeft: () => this.space.left - this.space.reserve / 2,
+      roomLeft: () => this.#roomLeft(),
     };
     for (const progress of this.#numbers.readLogs(this.checkpointSlots, options.onUnnamed))
       this.#add(new StoredLog(progress, this.#context));
@@ -413,6 +414,15 @@ export class Replica {
       .reduce((sum, log) => sum + (log.stopped === undefined ? log.progress.indexBytes : 0), 0);
   }
 
+  #roomLeft(): Room {
+    let [indexBytes, diskBytes] = [this.indexBytesMax - this.indexBytes, this.space.left - this.space.reserve / 2];
+    for (const { store } of this.#withRows) {
+      indexBytes -= store?.claim?.indexBytes ?? 0;
+      diskBytes -= store?.claim?.diskBytes ?? 0;
+    }
+    return { indexBytes, diskBytes };
+  }
+
   /** Stops the largest stores until the others fit. */
   #fitIndexes(): void {
     for (let needed = this.indexBytes; needed > this.indexBytesMax; needed = this.indexBytes) {
@@ -552,10 +562,14 @@ export class Replica {
 
   /** Reads all logs, or only one, to find damage. It pauses after every few hundred kilobytes. */
   *check(only?: string): Generator<void, void> {
+    const isAtStart = !this.#wasChecked;
+    this.#wasChecked = true;
     for (const name of only === undefined ? [...this.#logs.keys()] : [only]) {
       const log = this.#logs.get(name);
       // Damage may be why a command failed, so stopped logs are read too. But without its module, no copy could repair a log.
       if (log === undefined || (log.stopped !== undefined && this.missingMachine(name) !== undefined)) continue;
+      // A store may have been loaded long after the start, and long before this check.
+      log.isFreshlyLoaded &&= isAtStart;
       yield* checkLog(log, this.#context);
       yield;
     }

@@ -14,7 +14,7 @@ import { DAMAGED } from './rows.ts';
 import type { Rows } from './rows.ts';
 import { divideStoreRows, ReplicaStoreRows } from './store-rows.ts';
 import { OldStore } from './upgrade/old-store.ts';
-import type { ConversionLimits } from './upgrade/old-store.ts';
+import type { ConversionLimits, Room } from './upgrade/old-store.ts';
 
 export interface StoreOptions extends ConversionLimits {
   /** For a restore: the revision at which the store of a log stops changing. */
@@ -49,6 +49,11 @@ export class StoredStore {
     return (this.state?.head ?? (row === undefined ? newHead() : decodeHead(row))).revision;
   }
 
+  /** What a conversion that is under way has yet to take. */
+  get claim(): Room | undefined {
+    return this.#old?.claim?.();
+  }
+
   get needsLoad(): boolean {
     return this.state === undefined && this.#log.sum.version === STORE_SUM;
   }
@@ -81,8 +86,11 @@ export class StoredStore {
       if (this.state === undefined) yield* this.#oldStore().apply(payload);
       return undefined;
     }
+    const lastRevision = this.#options.lastRevision(this.#log.name);
+    // A command beyond the end of a restore saves no head, without which the converted store would look damaged.
+    if (this.state === undefined && this.revision >= lastRevision) return undefined;
     const state = this.state ?? (yield* this.convert());
-    const outcome = yield* applyCommand(state, command, this.#options.lastRevision(this.#log.name));
+    const outcome = yield* applyCommand(state, command, lastRevision);
     this.#commit(state);
     return outcome;
   }

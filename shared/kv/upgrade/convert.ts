@@ -27,6 +27,9 @@ import { readRights } from './rights.ts';
 import { idIn, KIND, readEvent, readLease, rowKeys } from './rows.ts';
 import type { Mark } from './rows.ts';
 
+/** What the row of an event takes on disk beyond its key and value, at most. */
+const EVENT_ROW_BYTES = 80;
+
 /** What the converted store will need, at an estimate. */
 export function* measure(all: ReadableRows): Steps<{ readonly indexBytes: number; readonly diskBytes: number }> {
   const rows = liveRows(all);
@@ -37,10 +40,8 @@ export function* measure(all: ReadableRows): Steps<{ readonly indexBytes: number
     [KIND.lease]: LEASE_MEMORY.lease,
   };
   for (const [kind, bytes] of Object.entries(perRow))
-    yield* eachRow(rows, rowKeys.all(Number(kind)), ({ key }) => {
-      indexBytes += bytes + key.length;
-      diskBytes += bytes;
-    });
+    yield* eachRow(rows, rowKeys.all(Number(kind)), ({ key }) => (indexBytes += bytes + key.length));
+  yield* eachRow(rows, rowKeys.all(KIND.event), () => (diskBytes += EVENT_ROW_BYTES));
   return { indexBytes, diskBytes };
 }
 

@@ -1,4 +1,5 @@
 /** A store whose log has had only commands of 0.3.0 and earlier. Its rows are those of a state machine, until it is converted. */
+import { keys, KINDS } from '../keys.ts';
 import { bytesEqual } from '../../base/batch.ts';
 import { readHead } from '../../kv/upgrade/head.ts';
 import { rowKeys } from '../../kv/upgrade/rows.ts';
@@ -12,13 +13,20 @@ import type { Progress } from '../progress.ts';
 import type { Rows } from '../rows.ts';
 import { StoredMachine, verifyMachineRows, viewMachine } from '../stored-machine.ts';
 
-/** What this learner has left for a store. */
+/** An amount of memory for indexes, and of disk space. */
+export interface Room {
+  readonly indexBytes: number;
+  readonly diskBytes: number;
+}
+
 export interface ConversionLimits {
-  readonly indexBytesLeft: () => number;
-  readonly diskBytesLeft: () => number;
+  /** What this learner has left for a store, beside what other conversions have claimed. */
+  readonly roomLeft: () => Room;
 }
 
 export class OldStore {
+  /** It is set while the store is converted, because all stores of a learner begin that at about the same time. */
+  claim: (() => Room) | undefined;
   readonly #rows: Rows;
   readonly #log: Progress;
   readonly #machine: StoredMachine;
@@ -41,8 +49,14 @@ export class OldStore {
   *convertInto(store: StoreState, limits: ConversionLimits): Generator<void, void> {
     yield* verifyMachineRows(this.#rows, this.#log);
     const draft = new Draft(this.#rows, this.#log);
-    const { indexBytes, diskBytes } = yield* lent(draft, measure(draft));
-    const [indexLeft, diskLeft] = [Math.max(0, limits.indexBytesLeft()), Math.max(0, limits.diskBytesLeft())];
+    const { indexBytes, diskBytes: allBytes } = yield* lent(draft, measure(draft));
+    let diskBytes = allBytes;
+    // A conversion that a crash has cut short has left rows, which this one overwrites.
+    yield* this.#rows.scan(...keys.ofLog(KINDS.store, this.#log.number), ({ key, value }) => {
+      diskBytes -= key.length + value.length;
+    });
+    const left = limits.roomLeft();
+    const [indexLeft, diskLeft] = [Math.max(0, left.indexBytes), Math.max(0, left.diskBytes)];
     if (indexBytes > indexLeft) throw indexTooLarge(indexBytes, indexBytes - indexLeft);
     if (diskBytes > diskLeft) {
       const lacking = Math.ceil((diskBytes - diskLeft) / 1024 / 1024);
@@ -50,6 +64,7 @@ export class OldStore {
         `converting the store to the present format needs ${lacking} MiB more on the disk. Add that, and restart the learner`,
       );
     }
+    this.claim = () => ({ indexBytes, diskBytes: Math.min(diskBytes, allBytes - store.live.events.bytes) });
     yield* lent(draft, convert(draft, store));
   }
 }

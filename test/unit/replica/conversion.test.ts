@@ -3,7 +3,9 @@
  * replicas in memory, with commands of version 9.
  */
 import { beforeAll, expect, test } from '@jest/globals';
-import { applyAll, MemoryDisk } from '../../../services/local/embedded/memory-replica.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { KINDS } from '../../../shared/replica/keys.ts';
 import { LeaseGrantRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import {
@@ -21,7 +23,7 @@ import {
   stateOf,
   STORE,
 } from './store-support.ts';
-import { copyOf, HOMES, sweepAll, takeCopy } from './support.ts';
+import { copyOf, HOMES, IDENTITY, sweepAll, takeCopy } from './support.ts';
 
 /** The deletion has more than 1,000 keys, so the old store has only a mark for it. */
 const COMMANDS = [
@@ -141,4 +143,50 @@ test.each([true, false])('the old rows are swept afterwards (restart in between:
   expect(countRows(disk, KINDS.machine)).toBe(0);
   const again = await openOn(disk);
   expect([stateOf(again), contentsOf(again)]).toEqual([after, CONTENTS]);
+});
+
+test.each(['memory', 'space'])(
+  'of two stores that convert at once with %s for one, the second writes nothing',
+  async (lack) => {
+    const [disk, second] = [new MemoryDisk(), storeLog(2)];
+    const replica = await replicaWith(disk, OLD);
+    await applyAll(replica, restOf(replica, OLD, second));
+    if (lack === 'memory') replica.indexBytesMax = 150_000;
+    else disk.space = { left: 170_000, reserve: 0 };
+    const both = [STORE, second].map((log) => replica.apply(restOf(replica, ENTRIES, log)[0]!));
+    while (both.map((steps) => steps.next().done).includes(false));
+    expect([...replica.stopped()]).toMatchObject([{ log: second, slot: OLD.length, isDamaged: false }]);
+    expect(contentsOf(replica)).toEqual(CONTENTS);
+  },
+);
+
+test('after a crash, it needs no space for what it has already written', async () => {
+  const disk = new MemoryDisk();
+  const pauses = [
+    ...(await replicaWith(new MemoryDisk(), OLD)).apply(restOf(await replicaWith(disk, OLD), ENTRIES)[0]!),
+  ];
+  const replica = await openOn(disk);
+  replica.apply(restOf(replica, ENTRIES)[0]!).take(pauses.length).toArray();
+  await replica.save();
+  disk.crash();
+  disk.space = { left: 80_000, reserve: 0 };
+  expect(stateOf(await replicaWith(disk, ENTRIES))).toEqual(after);
+});
+
+test('a restore that has reached its revision converts nothing', async () => {
+  const disk = new MemoryDisk();
+  const replica = await openMemoryReplica(disk, { identity: IDENTITY, upTo: { log: STORE, revision: 1_105 } });
+  await applyAll(replica, restOf(replica, ENTRIES));
+  expect(contentsOf(await openOn(disk))).toEqual(['a=second', 'b=b']);
+});
+
+test('only the first check trusts what a load has read', async () => {
+  const disk = new MemoryDisk();
+  await replicaWith(disk, ENTRIES);
+  const replica = await openOn(disk);
+  atOnce(replica.check());
+  atOnce(replica.loadStore(STORE));
+  disk.damage((key, value) => (key[0] === KINDS.store && Buffer.from(value).includes('first') ? undefined : value));
+  atOnce(replica.check());
+  expect([...replica.stopped()]).toMatchObject([{ isDamaged: true }]);
 });
