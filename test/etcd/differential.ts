@@ -1,5 +1,6 @@
 /** Does the same to two stores, step by step, and finds the first answer in which they differ. */
 import { isDeepStrictEqual } from 'node:util';
+import type { RangeRequest, TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Workload } from '../support/etcd-workload.ts';
 import type { Step } from '../support/etcd-workload.ts';
 import type { Peer } from '../support/etcd-peer.ts';
@@ -44,6 +45,7 @@ export async function compare(
     if (before !== undefined) return { step, did, answers: before };
     const current = did;
     const [first, second] = await Promise.all(peers.map(async (peer) => known(await peer.do(current))));
+    if (did.kind === 'call') for (const answer of [first, second]) dropLeasesOfKeysOnly(did.request, answer);
     if (!isDeepStrictEqual(first, second)) return { step, did, answers: [first, second] };
     workload.revision = revisionIn(first) ?? workload.revision;
   }
@@ -73,6 +75,21 @@ function known(answer: unknown): unknown {
   if (typeof answer !== 'object' || answer === null || !('grantedTTL' in answer)) return answer;
   const { TTL, keys, ...rest } = answer as unknown as { readonly TTL: string; readonly keys: readonly string[] };
   return { ...rest, isAlive: Number(TTL) >= 0, keys: [...keys].sort() };
+}
+
+interface Lists {
+  readonly kvs?: readonly { lease?: string }[];
+  readonly succeeded?: boolean;
+  readonly responses?: readonly { readonly response?: { readonly value: unknown } }[];
+}
+
+/** etcd 3.7 leaves the lease out of a keys-only list. Synod keeps it, as etcd 3.6 does, whose version it reports. */
+function dropLeasesOfKeysOnly(request: Partial<RangeRequest & TxnRequest>, answer: unknown): void {
+  const { kvs = [], succeeded, responses = [] } = answer as Lists;
+  if (request.keysOnly === true) for (const kv of kvs) delete kv.lease;
+  const operations = (succeeded === true ? request.success : request.failure) ?? [];
+  for (const [at, { response }] of responses.entries())
+    dropLeasesOfKeysOnly(operations[at]?.request?.value ?? {}, response?.value ?? {});
 }
 
 function revisionIn(answer: unknown): number | undefined {
