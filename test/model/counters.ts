@@ -84,7 +84,7 @@ class Learner {
     this.#results = new Set();
     onResult(this.#store, (_log, slot, _command, result) => {
       const wanted = JSON.stringify(SLOTS[slot]?.result);
-      const given = JSON.stringify(decodeJson(result as Uint8Array));
+      const given = JSON.stringify(decodeJson(result));
       if (given !== wanted) throw new Error(`slot ${slot} has the result ${given}, not ${wanted}`);
       if (this.#results.has(slot)) throw new Error(`the result of slot ${slot} was given twice`);
       this.#results.add(slot);
@@ -132,7 +132,7 @@ class Learner {
       case 'lose a row':
         return this.#loseRow();
       case 'copy':
-        return this.#copy(this.#sources[deed.from] as Source, deed.half);
+        this.#copy(this.#sources[deed.from] as Source, deed.half);
     }
   }
 

@@ -284,7 +284,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a digest at the end of a log is compared with the one at the last checkpoint',
     find: 'const mine = this.#digestAt(log, slot);',
-    replace: 'const mine = this.#digestAt(log, slot - (slot % this.#ports.store.checkpointSlots));',
+    replace: 'const mine = this.#digestAt(log, slot - (slot % this.#node.replica.checkpointSlots));',
   },
   {
     name: 'a leader begins below what its promises report',

@@ -21,7 +21,7 @@ export class Made {
     const request: StoreRequest =
       call.do === 'get'
         ? { $case: 'range', value: rangeOf(call, revision) }
-        : (requestOf(call, revision, String(operations.length)) as StoreRequest);
+        : requestOf(call, revision, String(operations.length));
     const calledMs = (this.#nowMs += STEP_MS);
     const answer = told ?? this.#answer(request);
     if (told !== undefined) this.#answer(request);

@@ -17,7 +17,6 @@ import type { Request } from '../../linear/store/messages.ts';
 import { text } from '../../linear/store/model.ts';
 
 let isPausingOften = (): boolean => false;
-// eslint-disable-next-line @typescript-eslint/unbound-method
 const { isPauseAfter } = Pace.prototype;
 Pace.prototype.isPauseAfter = function (this: Pace, bytes, rows): boolean {
   return isPauseAfter.call(this, bytes, rows) || isPausingOften();
