@@ -19,6 +19,7 @@ import type { RowDisk } from '../../shared/replica/disk.ts';
 import { CONTENT_KINDS, KINDS } from '../../shared/replica/keys.ts';
 import { Replica } from '../../shared/replica/replica.ts';
 import { atOnce } from '../../shared/kv/steps.ts';
+import type { Steps } from '../../shared/kv/steps.ts';
 import type { Outcome } from '../../shared/kv/apply.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-replica.ts';
@@ -59,6 +60,11 @@ const MACHINES = new Map([
 const CHECKPOINTS = { slots: 16, bytes: 700 };
 /** The kinds of rows that a log consists of. */
 const LOG_ROWS = [KINDS.progress, ...CONTENT_KINDS];
+
+interface SessionTable {
+  readonly next: number;
+  readonly bytes: Uint8Array;
+}
 
 export class SimLearner extends SimNode {
   readonly id: number;
@@ -180,7 +186,7 @@ export class SimLearner extends SimNode {
   }
 
   /** Gives the session table once all slots below `slot` are applied, if that happens soon. */
-  sessions(log: string, slot: number, give: (table: { next: number; bytes: Uint8Array } | 'ended') => void): void {
+  sessions(log: string, slot: number, give: (table: SessionTable | 'ended') => void): void {
     const start = this.startNumber;
     this.world.stir();
     this.#node?.barrier
@@ -188,7 +194,8 @@ export class SimLearner extends SimNode {
       .then(
         () => {
           const replica = this.lives(start) ? this.#node?.replica : undefined;
-          const table = unlessStopped(() => replica && atOnce(replica.sessionsAtLeast(log, slot)));
+          const steps: Steps<SessionTable | undefined> | undefined = replica?.sessionsAtLeast(log, slot);
+          const table = unlessStopped(() => steps && atOnce(steps));
           if (table !== undefined) give(table);
         },
         (error: unknown) => {
