@@ -66,10 +66,9 @@ export function isUnusual(slot: number, applied: Applied): boolean {
   );
 }
 
-const NO_EXCEPTIONS: ReadonlyMap<number, Applied> = new Map();
-
-export function encodeRecord(ballot: Ballot, batch: Batch, exceptions = NO_EXCEPTIONS): Uint8Array {
-  const to = new ByteWriter(64 + batch.bytes.length);
+/** The part of a record that comes before the bytes of its batch. Those may be large, and are copied only once, by `seal`. */
+export function encodeRecordHead(ballot: Ballot, batch: Batch, exceptions: ReadonlyMap<number, Applied>): Uint8Array {
+  const to = new ByteWriter();
   to.varint(ballot.round).varint(ballot.proposer).hex(ballot.incarnation).varint(ballot.kind).varint(batch.count);
   to.varint(exceptions.size);
   for (const [position, applied] of exceptions) {
@@ -77,7 +76,7 @@ export function encodeRecord(ballot: Ballot, batch: Batch, exceptions = NO_EXCEP
     if (applied.kind === 'duplicate') to.varint(applied.slot);
     if (applied.kind === 'opened') to.varint(applied.session);
   }
-  return to.raw(batch.bytes).done();
+  return to.done();
 }
 
 /** Throws INVALID_ARGUMENT for a damaged record. */

@@ -2,6 +2,7 @@
  * One log in a replica. An entry is applied in memory and can be read at once; the next save brings it to the disk. A fault, such as
  * an entry that cannot be applied or a damaged row, stops this log and no other. A stopped log never goes on: a copy replaces it.
  */
+import { seal } from './checksums.ts';
 import { Batch } from '../base/batch.ts';
 import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import { isProbeLog } from '../base/limits.ts';
@@ -20,7 +21,7 @@ import { keys, KINDS } from './keys.ts';
 import { framedSize, LoadedLog } from './loaded-log.ts';
 import type { LoadOptions } from './loaded-log.ts';
 import type { Progress } from './progress.ts';
-import { encodeRecord, isUnusual, outcomeCode } from './record.ts';
+import { encodeRecordHead, isUnusual, outcomeCode } from './record.ts';
 import type { Rows } from './rows.ts';
 import type { Saver } from './saver.ts';
 import type { SessionCache } from './session-cache.ts';
@@ -183,9 +184,11 @@ export class StoredLog {
     // A save may come at any pause, so the entries that are applied by then are recorded first.
     const record = (): void => {
       if (slot === log.next) return;
-      const bytes = encodeRecord(ballot, batch.slice(log.next - first, slot - first), exceptions);
-      rows.put(keys.batch(log.number, log.next), bytes);
-      [log.next, log.bytes, exceptions] = [slot, log.bytes + bytes.length, new Map<number, Applied>()];
+      const [key, part] = [keys.batch(log.number, log.next), batch.slice(log.next - first, slot - first)];
+      const head = encodeRecordHead(ballot, part, exceptions);
+      rows.putSealed(key, seal(key, head, part.bytes));
+      log.bytes += head.length + part.bytes.length;
+      [log.next, exceptions] = [slot, new Map<number, Applied>()];
       saver.touch(this);
     };
     this.#endDigest = undefined;
