@@ -7,7 +7,7 @@ import { encodeText } from '../machine/json.ts';
 import { AlarmRequest_AlarmAction as Action, AlarmType } from '../wire/gen-store/etcd/rpc.ts';
 import type { AlarmMember, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import type { InstallResponse } from '../wire/gen-store/synod/store/v1/install.ts';
-import type { Request } from '../wire/gen-store/synod/store/v1/store.ts';
+import type { Request } from '../wire/gen-store/synod/store/v2/command.ts';
 import { Access } from './access.ts';
 import { admit } from './admit.ts';
 import { keyRangeOf } from './bounds.ts';

@@ -1,9 +1,9 @@
-/** The commands in the log of a store (proto/synod/store/v1/store.proto), from and to bytes. */
+/** The commands in the log of a store (proto/synod/store/v2/command.proto), from and to bytes. */
 import { SynodError } from '../base/errors.ts';
 import { ByteReader, ByteWriter, varintSize } from '../machine/bytes.ts';
 import { encoded } from '../wire/encoded.ts';
 import { DeleteRangeRequest, PutRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
-import * as Wire from '../wire/gen-store/synod/store/v1/store.ts';
+import * as Wire from '../wire/gen-store/synod/store/v2/command.ts';
 
 /** The version of the commands that this build writes. The releases up to 0.3.0 wrote earlier ones, which `upgrade/` applies. */
 export const STORE_VERSION = 10;

@@ -30,7 +30,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Request as WireRequest } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { Request as WireRequest } from '../../shared/wire/gen-store/synod/store/v2/command.ts';
 
 export const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();

@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { decodeChange, decodeCommand, STORE_VERSION } from '../../../shared/kv/command.ts';
 import type { Request } from '../../../shared/kv/command.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import * as Wire from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import * as Wire from '../../../shared/wire/gen-store/synod/store/v2/command.ts';
 import { commandOf, requestOf, TestStore, text, utf8 } from '../../support/store.ts';
 
 test('events record the time of their command and the user of their request', () => {

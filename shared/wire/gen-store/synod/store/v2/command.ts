@@ -2,7 +2,7 @@
 // versions:
 //   protoc-gen-ts_proto  v2.23.11
 //   protoc               unknown
-// source: synod/store/v1/store.proto
+// source: synod/store/v2/command.proto
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
@@ -27,11 +27,11 @@ import {
   MemberRemoveRequest,
   MemberUpdateRequest,
 } from "../../../etcd/rpc.ts";
-import { InstallRequest } from "./install.ts";
+import { InstallRequest } from "../v1/install.ts";
 
-export const protobufPackage = "synod.store.v1";
+export const protobufPackage = "synod.store.v2";
 
-export const protobufFileName = "synod/store/v1/store.proto";
+export const protobufFileName = "synod/store/v2/command.proto";
 
 /** The commands of a store, as its log holds them. Their meaning never changes; anything new gets a higher `version`. */
 
