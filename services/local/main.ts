@@ -97,7 +97,7 @@ const startFlags = z
     learners: optional(
       integer({
         describe:
-          'how many learners (default: as at the first start of the folder, or 3 for three acceptors, 4 for five and 5 for seven)',
+          'how many learners; without it, as at the first start of the folder, or 3 for three acceptors, 4 for five and 5 for seven',
         min: 1,
         max: LEARNERS_MAX,
       }),

@@ -195,12 +195,12 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       en: [
         'values are missing',
         `no learner that answers has the dropped or damaged values of ${isCut ? 'at least ' : ''}${en}`,
-        `They cannot be read, and nothing can be written there. Start ${whom.en} with its data directory, or see docs/run/backup.md.`,
+        `They cannot be read, and nothing can be written there. Start ${whom.en} with its data directory, or see docs/run/maintain.md#when-every-copy-is-damaged.`,
       ],
       zh: [
         '有值缺失',
         `应答的学习者都没有${isCut ? '至少' : ''}${zh}中已丢弃或损坏的值`,
-        `这些值无法读取，那里也无法写入。请用原来的数据目录启动${whom.zh}，或参见 docs/run/backup.md。`,
+        `这些值无法读取，那里也无法写入。请用原来的数据目录启动${whom.zh}，或参见 docs/run/maintain.md#when-every-copy-is-damaged。`,
       ],
     };
   },
