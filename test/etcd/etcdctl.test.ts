@@ -151,7 +151,7 @@ describeWith(etcdTools(), 'etcdctl', () => {
     const behind = await LocalStore.start({}, current.log);
     const caughtUp = Promise.withResolvers<undefined>();
     try {
-      jest.spyOn(behind.node, 'isCurrent', 'get').mockReturnValue(false);
+      behind.node.isCurrent = false;
       const waits = jest.spyOn(behind.node, 'ready').mockReturnValue(caughtUp.promise);
       const asked = jest.spyOn(behind.served.ports, 'isBehindOthers').mockReturnValue(true);
       const args = ['--endpoints', `${behind.address},${current.address}`, '--command-timeout=60s', 'put', 'k', 'v'];
