@@ -90,7 +90,7 @@ export class Members {
     if (action === Action.ACTIVATE) {
       this.#setAlarms(others);
       this.#write(key, AlarmMember.encode({ memberID, alarm }).finish());
-    } else if (action === Action.DEACTIVATE && others.length < this.alarms.length) {
+    } else if ((action as number) === (Action.DEACTIVATE as number) && others.length < this.alarms.length) {
       this.#setAlarms(others);
       this.#rows.delete(key);
     } else return [];

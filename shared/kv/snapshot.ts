@@ -7,7 +7,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
-import { ByteReader, ByteWriter, varintSize } from '../machine/bytes.ts';
+import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { SnapshotRecord } from '../wire/gen-store/synod/store/v1/snapshot.ts';
 
 export const SNAPSHOT_VERSION = 1;

@@ -26,7 +26,7 @@ export class Pace {
 }
 
 /** Does the work without pauses. */
-export function atOnce<T>(work: Generator<unknown, T, undefined>): T {
+export function atOnce<T>(work: { next(): IteratorResult<unknown, T> }): T {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;

@@ -88,7 +88,9 @@ export function changeKeys(store: ServedStore, call: Call, change: KeyChange): P
     // The change has taken effect, so no error from here on may look like a refusal.
     return answered.then(
       (answer) => (answer instanceof Pieces ? new Pieces(answer.length, piecesAfterChange(answer)) : answer),
-      (error: unknown) => Promise.reject(afterChange(error)),
+      (error: unknown) => {
+        throw afterChange(error);
+      },
     );
   });
 }

@@ -83,7 +83,8 @@ function* copyEvents(
     live.events.append((last = { ...event, ...NO_AUTHOR, operation, before: live.index.stateOf(entry) }));
     live.record(key, event, entry);
   };
-  let [from, end] = rowKeys.all(KIND.event);
+  const [first, end] = rowKeys.all(KIND.event);
+  let from = first;
   // Watches got the deletions of a mark in the order of their keys. Their rows have another order, and some may not be written yet.
   for (const mark of marks) {
     yield* eachRow(rows, [from, rowKeys.event(mark)], ({ value }) => append(readEvent(value)));
