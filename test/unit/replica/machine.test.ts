@@ -5,6 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { KINDS } from '../../../shared/replica/keys.ts';
 import { Rows } from '../../../shared/replica/rows.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
@@ -640,7 +641,11 @@ describe('an error between the rows of a command and the progress of its log', (
     const store = await openWith(disk);
     const onFailed = jest.fn();
     onEvent(store, 'failed', ({ error }) => onFailed(error));
-    jest.spyOn(Rows.prototype, 'put').mockImplementation(fail);
+    const write = Object.getOwnPropertyDescriptor(Rows.prototype, 'putSealed')!.value as Rows['putSealed'];
+    jest.spyOn(Rows.prototype, 'putSealed').mockImplementation(function (this: Rows, key, sealed) {
+      if (key[0] === KINDS.batch) fail();
+      write.call(this, key, sealed);
+    });
     expect(() => atOnce(store.apply(from(0)[0]!))).toThrow('no memory');
     await expectSoundAfterRestart(store, disk);
     expect(onFailed.mock.calls).toMatchObject([[{ message: expect.stringContaining('no memory') }]]);
