@@ -26,7 +26,7 @@ const REPORT_MS = 5_000;
 const POLL_MS = 250;
 /** To list a large backup in S3 takes hundreds of requests, so listings take at most this part of the time … */
 const SURVEY_PART = 0.02;
-/** … but they are never further apart than this. */
+/** Two surveys are never further apart than this. */
 export const SURVEY_MS_MAX = 10 * 60_000;
 
 interface Survey {

@@ -266,7 +266,7 @@ export class Applier {
 
   // ── what holds a log up ────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Whether so much of this log is chosen and not applied that it should get no more. Acceptors must keep all of it. */
+  /** Whether the log's unapplied backlog is too large for it to take new values, which the acceptors would all have to keep. */
   isFarBehind(log: string): boolean {
     const { machine, backlog, followed } = this.#node;
     const work = followed.find(log)?.work;

@@ -21,6 +21,7 @@ export interface CopierPorts {
   readonly onCopied: (outcome: Outcome | 'failed') => void;
 }
 
+/** A learner with an empty disk may lack 100,000 logs, and copies only this many at a time. */
 const RUNNING_MAX = 4;
 const FAILURES_MAX = 20;
 /** A learner answers with these codes if it has no more of the log, or only a damaged one. */

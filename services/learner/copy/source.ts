@@ -29,6 +29,7 @@ interface Need {
   end?: number;
 }
 
+/** Each copy that is being given may hold a snapshot of the disk, so their number is limited. */
 const SERVED_MAX = 8;
 
 export class CopySource {

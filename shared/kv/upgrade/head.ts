@@ -8,9 +8,9 @@ import type { Mark } from './rows.ts';
 
 /** A mark whose deletions do not all have their rows yet. */
 export interface Unsettled extends Mark {
-  /** So many have. */
+  /** The number of deletions that have their rows. */
   settled: number;
-  /** All below this key have. */
+  /** The deletions of all keys below this one have their rows. */
   next: Uint8Array;
 }
 

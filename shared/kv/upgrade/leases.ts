@@ -23,7 +23,7 @@ import { Writing } from './writing.ts';
 
 /** Seconds. Longer ones are refused, as in etcd. */
 export const TTL_MAX = 9_000_000_000n;
-/** After so many leases, or keys with them, a command ends no further one; the next command goes on. */
+/** A command stops expiring leases after this number of leases or keys, and the next command continues. */
 const ENDED_MAX = 1_000;
 const ENDED_KEYS_MAX = 20_000;
 /** An advance may count this part of what the next lease has left, if that is more than `STEP_MS`. */
@@ -47,7 +47,7 @@ export class Clock {
     if (this.isMoved) head.clock += Math.min(elapsedMs, head.stepMax);
   }
 
-  /** When a lease is over that lives so many seconds from now on. */
+  /** The deadline of a lease that gets a TTL of `ttl` seconds now. */
   deadlineIn(ttl: number): number {
     const head = this.#head;
     const ms = ttl * 1_000;
@@ -182,7 +182,7 @@ export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Ans
   if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
   if (extent !== undefined) yield* remove(rows, head, id, extent, answers);
   else yield* removeSome(new Writing(rows, head, answers.version), id, ENDED_KEYS_MAX);
-  // Last: until its first change, the request may be put off.
+  // The renewals change last, because the request can be deferred only until its first change.
   yield* renewals.open();
   renewals.remove(keyOf(id));
 }

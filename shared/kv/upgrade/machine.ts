@@ -147,7 +147,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       }
       return yield* renew(rows, clock, state.renewals, packIds([request.value.ID]));
     case 'renew':
-      // Its work is bounded by its size, and a lease may end if its renewal is put off.
+      // Its work is bounded by its size, and a lease may end if its renewal is deferred.
       state.work.commit();
       return yield* renew(rows, clock, state.renewals, request.value);
     case 'sweep':

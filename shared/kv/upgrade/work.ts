@@ -1,6 +1,6 @@
 /**
  * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is
- * counted, whatever their kind, and one that needs more than its command has for it is put off before it changes
+ * counted, whatever their kind, and one that needs more than its command has for it is deferred before it changes
  * anything. The learner that had gathered it then sent it again, in a command for costly requests.
  *
  * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the
@@ -24,7 +24,7 @@ const COPIES = 1;
 /** What a request brings along for itself and for each operation: enough for single keys with small values. */
 const ALLOWANCE = 40;
 /**
- * What a renewal brings along: a lease may end if it is put off, so this covers the rights of a user with some 2 KB of
+ * What a renewal brings along: a lease may end if it is deferred, so this covers the rights of a user with some 2 KB of
  * permissions, too.
  */
 const RENEWAL_ALLOWANCE = 240;
@@ -55,7 +55,7 @@ export class Work {
   #account: Account = { spare: Infinity, left: Infinity };
   #mayPutOff = false;
 
-  /** Without a budget, nothing is put off. */
+  /** Without a budget, nothing is deferred. */
   constructor(rows: WritableRows, budget: Budget | undefined) {
     this.#budget = budget;
     this.rows = this.#counted(rows);
