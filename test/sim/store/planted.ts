@@ -34,9 +34,9 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a learner that was paused ends leases: two count the same time (etcd 15247)',
-    find: 'if (this.isMoved) head.clock += Math.min(elapsedMs, head.stepMax);\n  }\n\n  /** The deadline',
+    find: 'if (this.isMoved) head.clock += Math.min(elapsedMs, head.stepMax);\n  }\n\n  /** The deadline of a lease that is granted',
     replace:
-      'if ((this.isMoved = elapsedMs > 0)) head.clock += Math.min(elapsedMs, head.stepMax);\n  }\n\n  /** The deadline',
+      'if ((this.isMoved = elapsedMs > 0)) head.clock += Math.min(elapsedMs, head.stepMax);\n  }\n\n  /** The deadline of a lease that is granted',
   },
   {
     name: 'learners differ, because one has more time than another (etcd 14571)',
