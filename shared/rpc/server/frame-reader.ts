@@ -43,6 +43,16 @@ export class FrameReader {
    * what is no HTTP/2. Keeps no view of `chunk`.
    */
   read(chunk: Buffer, until = Infinity): boolean {
+    // Nearly every read of a large message ends within a frame, and only the end of that frame needs to be copied to its beginning.
+    const rest = this.#rest;
+    const missing =
+      this.#hasPreface && rest.length >= HEAD_BYTES ? HEAD_BYTES + rest.readUIntBE(0, 3) - rest.length : 0;
+    if (missing <= 0 || missing >= chunk.length) return this.#readAfterRest(chunk, until);
+    this.#readAfterRest(chunk.subarray(0, missing), Infinity);
+    return this.#readAfterRest(chunk.subarray(missing), until);
+  }
+
+  #readAfterRest(chunk: Buffer, until: number): boolean {
     let bytes = chunk.length === 0 ? this.#rest : chunk;
     if (this.#rest.length > 0 && chunk.length > 0) bytes = Buffer.concat([this.#rest, chunk]);
     let at = 0;
