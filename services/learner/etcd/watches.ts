@@ -49,7 +49,7 @@ export interface Watcher {
 
 interface Watch {
   readonly watcher: Watcher;
-  /** The revision for which its client asked; 0: none. */
+  /** The revision for which its client asked, or else the one at which it was added. No progress is reported below this. */
   readonly from: number;
   /** It has had everything below this revision. While it is synced, this moves only with changes that concern it. */
   next: number;
@@ -120,9 +120,9 @@ export class Watches {
 
   /** Begins at a revision; 0: with the next change. The watcher may get events before this returns. */
   add(watcher: Watcher, from: number): void {
-    const revision = this.#known();
-    const next = from === 0 ? revision + 1 : from;
-    const watch: Watch = { watcher, from, next, state: 'behind' };
+    // While a command has paused, clients see revisions that the watches have not been given yet.
+    const now = this.#ports.view((state) => state.head.revision);
+    const watch: Watch = { watcher, from: from || now, next: from || now + 1, state: 'behind' };
     if (this.#watches.size === 0) this.#leave = this.#ports.attend?.();
     this.#watches.set(watcher, watch);
     this.#file(watch);

@@ -9,8 +9,8 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a watch that begins later hears of what was before (etcd 20221)',
-    find: 'const watch: Watch = { watcher, from, next,',
-    replace: 'const watch: Watch = { watcher, from, next: Math.min(next, revision + 1),',
+    find: 'next: from || now + 1,',
+    replace: 'next: Math.min(from || Infinity, now + 1),',
   },
   {
     name: 'a watch at a learner that is behind goes back in time (etcd 15271)',
@@ -24,8 +24,8 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a watch from now on has the last event once more (etcd 17247)',
-    find: 'const next = from === 0 ? revision + 1 : from;',
-    replace: 'const next = from === 0 ? revision : from;',
+    find: 'next: from || now + 1,',
+    replace: 'next: from || now,',
   },
   {
     name: 'a learner that is cut off answers linearizable reads (etcd 20418)',

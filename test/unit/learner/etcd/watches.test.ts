@@ -51,6 +51,17 @@ class World {
   }
 }
 
+test('a watch from now that begins within a command hears nothing from before the revision in its header', () => {
+  const world = new World();
+  const earlier = world.watch();
+  // The command has published its first request, and watches hear of that only at its end.
+  world.store.put('a', '1');
+  const { heard, watcher } = world.watch();
+  expect(world.watches.syncedAt(watcher)).toBeUndefined();
+  world.put('2');
+  expect([earlier.heard, heard, world.watches.syncedAt(watcher)]).toEqual([[2, 3], [3], 3]);
+});
+
 test('a watch gets nothing while the memory for answers is full, and everything afterwards (R14)', () => {
   const world = new World();
   const { heard } = world.watch();
