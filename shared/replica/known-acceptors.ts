@@ -14,6 +14,7 @@ import type { Rows } from './rows.ts';
 export class KnownAcceptors {
   readonly #rows: Rows;
   readonly #acceptors = new Map<number, Remembered>();
+  #isChanged = false;
   #roster: Disks | undefined;
   #later: Configuration | undefined;
 
@@ -32,13 +33,24 @@ export class KnownAcceptors {
     this.#later = later as Configuration | undefined;
   }
 
+  /** Every frame of votes changes a record, so the rows are written only by `writeRecords`. */
   remember(acceptor: number, record: Remembered): void {
     this.#acceptors.set(acceptor, record);
-    const to = new ByteWriter(32)
-      .varint(record.start)
-      .varint(record.draw)
-      .varint(record.position + 1);
-    this.#rows.put(keys.acceptor(acceptor), to.done());
+    this.#isChanged = true;
+  }
+
+  /** Whether `writeRecords` has something to write. */
+  get isChanged(): boolean {
+    return this.#isChanged;
+  }
+
+  /** Every save begins with this. */
+  writeRecords(): void {
+    for (const [acceptor, { start, draw, position }] of this.#isChanged ? this.#acceptors : []) {
+      const to = new ByteWriter(32).varint(start).varint(draw);
+      this.#rows.put(keys.acceptor(acceptor), to.varint(position + 1).done());
+    }
+    this.#isChanged = false;
   }
 
   remembered(acceptor: number): Remembered | undefined {

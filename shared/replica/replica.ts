@@ -104,7 +104,7 @@ export class Replica {
     this.known = new KnownAcceptors(rows);
     this.#disk = disk;
     this.#rows = rows;
-    this.#saver = new Saver(rows, disk, emit);
+    this.#saver = new Saver(rows, disk, this.known, emit);
     this.#numbers = new LogNumbers(rows);
     this.#context = {
       ...{ rows, saver: this.#saver, emit, newHash, machineOf, commandBytesMax, saveSlots, sessions },

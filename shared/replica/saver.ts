@@ -6,6 +6,7 @@ import { messageOf, SynodError } from '../base/errors.ts';
 import { ReplicaDamage } from './damage.ts';
 import type { RowDisk } from './disk.ts';
 import { keys } from './keys.ts';
+import type { KnownAcceptors } from './known-acceptors.ts';
 import { encodeProgress } from './progress.ts';
 import type { Progress } from './progress.ts';
 import type { Rows } from './rows.ts';
@@ -19,6 +20,7 @@ interface SavedLog {
 export class Saver {
   readonly #rows: Rows;
   readonly #disk: RowDisk;
+  readonly #known: KnownAcceptors;
   readonly #emit: (event: ReplicaEvent) => void;
   /** The logs whose progress has changed since the last save began. */
   readonly #changed = new Set<SavedLog>();
@@ -27,9 +29,10 @@ export class Saver {
   #next: Promise<number> | undefined;
   #failure: Error | undefined;
 
-  constructor(rows: Rows, disk: RowDisk, emit: (event: ReplicaEvent) => void) {
+  constructor(rows: Rows, disk: RowDisk, known: KnownAcceptors, emit: (event: ReplicaEvent) => void) {
     this.#rows = rows;
     this.#disk = disk;
+    this.#known = known;
     this.#emit = emit;
   }
 
@@ -44,7 +47,7 @@ export class Saver {
 
   /** An estimate of the memory of all that is not committed yet. It is above 0 whenever there is something to save. */
   get unsavedBytes(): number {
-    return this.#rows.unsavedBytes + this.#changed.size;
+    return this.#rows.unsavedBytes + this.#changed.size + Number(this.#known.isChanged);
   }
 
   /** The next save writes the progress of this log. */
@@ -84,6 +87,7 @@ export class Saver {
     const ends = Array.from(this.#changed, (log) => [log, log.progress.next] as const);
     for (const { progress } of this.#changed) this.#rows.put(keys.progress(progress.number), encodeProgress(progress));
     this.#changed.clear();
+    this.#known.writeRecords();
     await this.#rows.commit().catch((error: unknown) => this.#onError(error, 'written'));
     await this.#disk.flush().catch((error: unknown) => this.#onError(error, 'synced'));
     let slots = 0;

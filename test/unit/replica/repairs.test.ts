@@ -3,6 +3,7 @@
  * restart while dropped entries are being removed, two saves, a log that an older version wrote. Method: stores in memory.
  */
 import { describe, expect, test } from '@jest/globals';
+import { KnownAcceptors } from '../../../shared/replica/known-acceptors.ts';
 import { Rows } from '../../../shared/replica/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { Batch } from '../../../shared/base/batch.ts';
@@ -333,8 +334,9 @@ test('one save follows the other, whenever the next one is asked for', async () 
       await Promise.resolve();
       running--;
     };
-    const disk = { commit, flush: commit } as unknown as RowDisk;
-    const saver = new Saver(new Rows(disk), disk, () => undefined);
+    const disk = { commit, flush: commit, range: () => [], get: () => undefined } as unknown as RowDisk;
+    const rows = new Rows(disk);
+    const saver = new Saver(rows, disk, new KnownAcceptors(rows), () => undefined);
     const all = [saver.save(), saver.save()];
     for (let i = 0; i < wait; i++) await Promise.resolve();
     all.push(saver.save());
