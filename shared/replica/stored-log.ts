@@ -12,7 +12,7 @@ import { decodeEntry } from '../machine/entry.ts';
 import type { Entry } from '../machine/entry.ts';
 import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
 import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
-import type { Applied } from '../machine/sessions.ts';
+import type { Applied, Sessions } from '../machine/sessions.ts';
 import type { MachineOf } from '../machine/state-machine.ts';
 import { isStoreLog } from '../machine/stores.ts';
 import { asDamage, Damage, ReplicaDamage, stoppedError, supersedes, TooLarge } from './damage.ts';
@@ -59,11 +59,11 @@ export class StoredLog {
   stopped: Stopped | undefined;
   /** Whether a load has just read the rows of the store, so that the next check need not. */
   isFreshlyLoaded = false;
+  /** Whether a command has begun and not ended. The session table and the digest count it only after its end. */
+  isInCommand = false;
   readonly #context: LogContext;
   #loaded: LoadedLog | undefined;
   #loading: Steps<void> | undefined;
-  /** While a command is under way, the session table has counted it already. This is the table's fingerprint from before. */
-  #beforeCommand: Uint8Array | undefined;
   /** The digest at the end of the log. It outlasts the session table, which may be slow to load. */
   #endDigest: Uint8Array | undefined;
   #isClosed = false;
@@ -89,10 +89,6 @@ export class StoredLog {
   /** Whether the effect of its entries is in rows, also if this learner lacks the module of the state machine. */
   get hasRows(): boolean {
     return this.machine !== undefined || this.progress.name.startsWith(MACHINE_LOG_PREFIX);
-  }
-
-  get isInCommand(): boolean {
-    return this.#beforeCommand !== undefined;
   }
 
   // ── loading ────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -150,7 +146,8 @@ export class StoredLog {
 
   #dropSessions(): void {
     this.#loading?.return();
-    this.#loaded = this.#loading = this.#beforeCommand = undefined;
+    this.#loaded = this.#loading = undefined;
+    this.isInCommand = false;
     this.#context.cache.forget(this);
   }
 
@@ -195,9 +192,8 @@ export class StoredLog {
     try {
       for (const bytes of values) {
         const entry = readEntry(log.name, slot, bytes);
-        if (this.machine ?? this.store) this.#beforeCommand = loaded.sessions.fingerprint();
-        const applied = loaded.sessions.apply(slot, entry);
-        const work = this.#workFor(entry, applied, rows.workBytes >= pauseAt);
+        const work = this.#workFor(entry, loaded.sessions, rows.workBytes >= pauseAt);
+        this.isInCommand = work !== undefined;
         let step = work?.next();
         for (; step?.done === false; step = work?.next()) {
           record();
@@ -205,7 +201,8 @@ export class StoredLog {
           if (this.#isOver()) return;
           pauseAt = rows.workBytes + STEP_BYTES;
         }
-        this.#beforeCommand = undefined;
+        this.isInCommand = false;
+        const applied = loaded.sessions.apply(slot, entry);
         if (isUnusual(slot, applied)) exceptions.set(slot - log.next, applied);
         loaded.chain.add(batch.bytes, at, (at += framedSize(bytes)), outcomeCode(applied));
         this.#checkpointIfDue(loaded, ++slot);
@@ -229,7 +226,7 @@ export class StoredLog {
   /** What an entry means beyond the session table. */
   #workFor(
     entry: Entry,
-    { kind }: Applied,
+    sessions: Sessions,
     mustPause: boolean,
   ): Generator<void, CommandResult | undefined> | undefined {
     const log = this.progress;
@@ -238,7 +235,9 @@ export class StoredLog {
       log.hasByteCheckpoints ||= entry.beginsByteCheckpoints === true;
       if (runner !== undefined && entry.beginsFingerprint === true && log.sum.version === 1) return this.#renewSum();
     }
-    if (runner === undefined || entry.kind !== 'command' || kind !== 'applied') return undefined;
+    if (runner === undefined || entry.kind !== 'command') return undefined;
+    if (sessions.lookup(entry.client, entry.session, entry.sequence, entry.acknowledged).kind !== 'new')
+      return undefined;
     return mustPause ? afterPause<CommandResult | undefined>(runner.apply(entry.payload)) : runner.apply(entry.payload);
   }
 
@@ -268,7 +267,7 @@ export class StoredLog {
   digest(): Uint8Array {
     if (this.#endDigest !== undefined) return this.#endDigest;
     const { chain, sessions } = this.requireLoaded();
-    return chain.digest(this.#withRowSum(this.#beforeCommand ?? sessions.fingerprint()));
+    return chain.digest(this.#withRowSum(sessions.fingerprint()));
   }
 
   #withRowSum(ofSessions: Uint8Array): Uint8Array {
@@ -287,7 +286,7 @@ export class StoredLog {
     const wanted = Math.min(log.bytes > bytesMax ? Infinity : below, upTo, log.checkpoint);
     if (wanted <= log.first) return true;
     const { first, saved } = log;
-    if (wanted > saved && !this.isInCommand) this.#loaded?.saveSessions(rows, log);
+    if (wanted > saved) this.#loaded?.saveSessions(rows, log);
     const possible = Math.min(wanted, log.saved);
     log.first = Math.max(log.first, Math.min(below, possible));
     if (removeOldBatches(rows, log, possible, bytesMax, rowsMax) > 0 || log.first > first || log.saved > saved) {
@@ -343,7 +342,7 @@ export class StoredLog {
     return this.#isClosed || this.stopped !== undefined;
   }
 
-  /** The session table may have counted a command that did not end, and the index may hold a part of it. The rows do not. */
+  /** The index may hold a part of a command that did not end. The rows do not. */
   #free(): void {
     this.#dropSessions();
     this.store?.close();

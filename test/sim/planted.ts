@@ -262,8 +262,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a command that is chosen twice is executed twice',
-    find: "entry.kind !== 'command' || kind !== 'applied') return undefined;",
-    replace: "entry.kind !== 'command' || kind === 'refused') return undefined;",
+    find: "entry.acknowledged).kind !== 'new')",
+    replace: "entry.acknowledged).kind === 'refused')",
     isSeldom: true,
   },
   {
