@@ -9,6 +9,7 @@ import { sha256 } from '../../shared/base/sha256.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { SessionLimits } from '../../shared/machine/sessions.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { createAdmission } from './admission.ts';
@@ -72,9 +73,9 @@ export class SessionTables {
    * the table.
    */
   load(log: string, slot: number): void {
-    const { post, clock, loads, limits } = this.#ports;
+    const { clock, loads, limits } = this.#ports;
     // A new log has no slots below 0: its session table is empty.
-    if (slot === 0) return post({ kind: 'sessions', log, next: 0, admission: createAdmission(new Sessions(limits)) });
+    if (slot === 0) return this.#post(log, new Sessions(limits));
     const running = this.#loads.get(log);
     if (running?.slot === slot || clock.now() < (this.#failed.get(log)?.notBefore ?? -Infinity)) return;
     running?.abort.abort();
@@ -114,7 +115,7 @@ export class SessionTables {
       const sessions = await scheduler.run('member', log, Sessions.importInSteps(table.bytes, limits));
       if (sessions.next !== table.next)
         throw new SynodError('DATA_LOSS', `it is at slot ${sessions.next}, and not at ${table.next} as said`);
-      post({ kind: 'sessions', log, next: table.next, admission: createAdmission(sessions) });
+      this.#post(log, sessions);
     } catch (error) {
       // A load for a later slot has replaced this one.
       if (this.#loads.get(log)?.abort !== abort) return;
@@ -123,6 +124,11 @@ export class SessionTables {
     } finally {
       for (const reader of readers) reader.close();
     }
+  }
+
+  #post(log: string, sessions: Sessions): void {
+    sessions.notesSums = !isStoreLog(log);
+    this.#ports.post({ kind: 'sessions', log, next: sessions.next, admission: createAdmission(sessions) });
   }
 
   #onFailed(log: string, timeoutMs: number, code: SynodError['code'] | undefined): void {
