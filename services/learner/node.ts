@@ -178,7 +178,7 @@ export class LearnerNode {
     this.backlog = new Backlog(replica, this.followed, options.queueBytesMax, log, clock);
     this.applier = new Applier(this, ports);
     this.saving = new Saving(this, clock, options.saveMs, ports.onTransaction);
-    this.#check = new DiskCheck(replica, ports);
+    this.#check = new DiskCheck(this, ports);
 
     this.waiting = new Waiting(
       clock,

@@ -43,7 +43,8 @@ export class Generation {
     if (kindIn(key) === KIND.leases) return this.leases.loadRow(key, value);
     if (kindIn(key) !== KIND.event) return this.users.loadRow(key, value);
     const event = decodeEvent(placeIn(key), value);
-    this.record(keyToText(event.key), event);
+    const text = keyToText(event.key);
+    this.record(text, event, event.version === 1 ? this.index.claimNew(text) : this.index.claim(text));
     this.events.bytes += event.key.length + event.size;
   }
 }

@@ -39,12 +39,15 @@ export class KeyIndex {
 
   /** The entry of a key. A key that is not in the index yet is added with revision 0 and version 0, and must then be written. */
   claim(key: string): number {
-    const known = this.#tree.get(key);
-    if (known !== undefined) return known;
-    const entry = this.#allocate();
-    this.#tree.set(key, entry);
+    return this.#tree.get(key) ?? this.claimNew(key);
+  }
+
+  /** The same, with one search less if the key is new, and one more if it is not. */
+  claimNew(key: string): number {
+    const entry = this.#free >= 0 ? this.#free : this.#used;
+    if (!this.#tree.setIfNotPresent(key, entry)) return this.#tree.get(key) as number;
     this.bytes += key.length + INDEX_BYTES_PER_KEY;
-    return entry;
+    return this.#allocate();
   }
 
   write(entry: number, state: KeyState): void {

@@ -105,6 +105,11 @@ export class Applier {
     this.#schedule(followed.of(name));
   }
 
+  /** Whether the index of some store is being built. */
+  get isLoadingStore(): boolean {
+    return this.#busy.values().some(({ name }) => this.#node.replica.needsStoreLoad(name));
+  }
+
   /** A copy has replaced the log. What waited is dropped, and the machine learns on from the end of the copy. */
   replaced(log: FollowedLog): void {
     const next = this.#applied(log.name);

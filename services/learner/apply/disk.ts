@@ -72,6 +72,11 @@ export class Saving {
   }
 }
 
+interface CheckedNode {
+  readonly replica: Replica;
+  readonly applier: { readonly isLoadingStore: boolean };
+}
+
 interface DiskCheckPorts {
   readonly clock: Clock;
   readonly timing: Timing;
@@ -80,15 +85,15 @@ interface DiskCheckPorts {
 
 /** R16. It rests between its steps, so that it takes little of the disk and of the processor. */
 export class DiskCheck {
-  readonly #replica: Replica;
+  readonly #node: CheckedNode;
   readonly #ports: DiskCheckPorts;
   #steps: Generator<void, void> | undefined;
   /** Another check was asked for since this one began, which may have passed the log that has damage. */
   #isAskedAgain = false;
   #cancelRest = (): void => undefined;
 
-  constructor(replica: Replica, ports: DiskCheckPorts) {
-    this.#replica = replica;
+  constructor(node: CheckedNode, ports: DiskCheckPorts) {
+    this.#node = node;
     this.#ports = ports;
   }
 
@@ -100,7 +105,7 @@ export class DiskCheck {
   begin(): void {
     this.#isAskedAgain = this.isRunning;
     if (this.isRunning) return;
-    this.#steps = checkAll(this.#replica);
+    this.#steps = checkAll(this.#node);
     this.#rest();
   }
 
@@ -126,7 +131,9 @@ export class DiskCheck {
 }
 
 /** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
-function* checkAll(replica: Replica): Generator<void, void> {
+function* checkAll({ replica, applier }: CheckedNode): Generator<void, void> {
+  // A load verifies every row of its store, and clients wait for it.
+  while (applier.isLoadingStore) yield;
   yield* replica.check();
   yield* replica.checkKeys();
 }

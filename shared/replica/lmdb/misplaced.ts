@@ -8,7 +8,7 @@ import type { RangeOptions, RootDatabase } from 'lmdb';
 
 const MARK = 'misplaced-key';
 /** Without a mark, a start checks for this long. The learner checks the rest while it runs. */
-const CHECK_MS_MAX = 1_000;
+const CHECK_MS_MAX = 200;
 
 /** The check pauses after this many keys, or after this many bytes of their values. */
 const AT_ONCE = { keys: 1_000, bytes: 1024 * 1024 };
