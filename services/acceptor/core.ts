@@ -67,8 +67,8 @@ export interface ProposerStreams {
 /** The streams of learners. `position`: the journal position that a message depends on; it is durable. */
 export interface LearnerStreams {
   reply(token: string, message: ToLearner | Tip | Ended, position: number): void;
-  /** Sends votes to all learners. */
-  publish(votes: Votes, position: number): void;
+  /** Sends votes to all learners. `awaitedBy` is that of their Accept. */
+  publish(votes: Votes, position: number, awaitedBy?: number): void;
 }
 
 /** Stands before the machine while logs are still to be inherited (R17). */
@@ -305,7 +305,7 @@ export class Core {
         else proposers.reply(message.to, message.message);
         return;
       case 'publish':
-        return learners.publish(message.votes, position);
+        return learners.publish(message.votes, position, message.awaitedBy);
       case 'reply-learner':
         if (!message.to.startsWith(CALL)) learners.reply(message.to, message.message, position);
         else if (message.message.kind === 'fetched') this.calls.settle(message.to, message.message);

@@ -7,7 +7,7 @@
  */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
-import { PROBE, type Ended, type Tip, type ToLearner, type Votes } from '../../shared/paxos/messages.ts';
+import { learnerBit, PROBE, type Ended, type Tip, type ToLearner, type Votes } from '../../shared/paxos/messages.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import {
@@ -99,10 +99,10 @@ export class Followers {
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Live votes leave at once where they are awaited, and so before the answer to the proposer. */
-  publish(votes: Votes, position: number): void {
+  publish(votes: Votes, position: number, awaitedBy = 0): void {
     this.#position = position;
     for (const follower of this.#byToken.values()) {
-      follower.unsent.add(votes);
+      follower.unsent.add(votes, (awaitedBy & learnerBit(follower.learner)) !== 0);
       if (follower.unsent.isDue) this.#sendVotes(follower);
       else this.#cancelTimer ??= this.#ports.clock.after(GATHER_MS, () => this.sendAll());
     }

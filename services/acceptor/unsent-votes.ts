@@ -1,13 +1,12 @@
 /**
  * The durable votes that one learner has not been sent yet. A message wakes the learner, and that costs more than all
- * the rest of a vote. So votes gather, unless the learner has said that somebody waits for them there.
+ * the rest of a vote. So votes gather, unless somebody waits for them at the learner.
  */
 import { Batch } from '../../shared/base/batch.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Awaited, Votes } from '../../shared/paxos/messages.ts';
-import { asBuffer } from '../../shared/wire/codec/fields.ts';
 
 /** More bytes of values gain nothing by waiting. */
 const GATHERED_BYTES_MAX = 256 * 1024;
@@ -22,16 +21,11 @@ const FEW_BYTES = 16 * 1024;
  */
 const SMALL_BYTES = 4 * 1024;
 
-interface Wait {
-  readonly isAll: boolean;
-  readonly client: Buffer | undefined;
-  /** The end of the last command of that client. It is applied only after all slots below. */
-  end: number;
-}
-
 export class UnsentVotes {
-  /** By log. */
-  readonly #waits = new Map<string, Wait>();
+  /** The logs in which the learner waits for all votes. */
+  readonly #awaitedLogs = new Set<string>();
+  /** For each log, the end of the learner's last command. A command is applied only after all slots below, whose votes may come later. */
+  readonly #ownEnds = new Map<string, number>();
   #votes: Votes[] = [];
   #bytes = 0;
   #isAwaited = false;
@@ -45,16 +39,20 @@ export class UnsentVotes {
   }
 
   /** The learner's word may come after the votes that it is about, so those that have gathered count too. */
-  onAwaited({ log, isAll, client }: Awaited): void {
-    if (!isAll && client === undefined) this.#waits.delete(log);
-    else this.#waits.set(log, { isAll, client: client === undefined ? client : Buffer.from(client, 'hex'), end: 0 });
-    for (const votes of this.#votes) this.#look(votes);
+  onAwaited({ log, isAll }: Awaited): void {
+    if (isAll) this.#awaitedLogs.add(log);
+    else this.#awaitedLogs.delete(log);
+    this.#isAwaited ||= isAll && this.#votes.some((votes) => votes.log === log);
   }
 
-  add(votes: Votes): void {
+  /** `hasOwnCommand` says that the learner has proposed one of the values. */
+  add(votes: Votes, hasOwnCommand = false): void {
+    const { log, first, count, batch } = votes;
+    const ownEnd = this.#ownEnds.get(log) ?? 0;
+    if (hasOwnCommand && first >= ownEnd) this.#ownEnds.set(log, first + count);
     this.#votes.push(votes);
-    this.#bytes += votes.batch?.bytes.length ?? 0;
-    this.#look(votes);
+    this.#bytes += batch?.bytes.length ?? 0;
+    this.#isAwaited ||= hasOwnCommand || first < ownEnd || this.#awaitedLogs.has(log);
   }
 
   /** `wantsValues`: the learner has chosen this acceptor as the one that sends them. */
@@ -66,17 +64,6 @@ export class UnsentVotes {
     this.#bytes = 0;
     this.#isAwaited = false;
     return votes;
-  }
-
-  /** An entry has its client's id in plain bytes. If a payload has them too, votes only leave sooner than they must. */
-  #look({ log, first, count, batch }: Votes): void {
-    const wait = this.#waits.get(log);
-    if (wait === undefined) return;
-    if (!wait.isAll && first >= wait.end) {
-      if (wait.client === undefined || batch === undefined || !asBuffer(batch.bytes).includes(wait.client)) return;
-      wait.end = first + count;
-    }
-    this.#isAwaited = true;
   }
 }
 

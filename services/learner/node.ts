@@ -192,11 +192,7 @@ export class LearnerNode {
       connected: () => bitCount(this.acceptors.connected),
     });
     this.barrier = new Barrier(this, this.#readIndex, clock);
-    this.logs = new ReplicatedLogs({
-      ...ports,
-      learner: this,
-      proposesAs: (name, client) => this.#awaited.proposesAs(name, client),
-    });
+    this.logs = new ReplicatedLogs({ ...ports, learner: this });
 
     this.agreement = new Agreement(1, replica.checkpointSlots, id);
     this.comparison = new Comparison(this, ports.toLearner);

@@ -105,8 +105,6 @@ export interface ReplicatedLogPorts {
   readonly newKey: () => Uint8Array;
   readonly proposers: Proposers;
   readonly learner: Applying;
-  /** The commands of this learner bear this client id, and their votes are awaited. */
-  readonly proposesAs: (log: string, client: string) => void;
 }
 
 export class ReplicatedLogs {
@@ -368,9 +366,7 @@ class SessionLog {
 
   #newSession(): Session {
     const key = this.#ports.newKey();
-    const client = clientIdOf(key);
-    this.#ports.proposesAs(this.#log, client);
-    return { key, client, number: undefined, lastSequence: 0, isOver: false };
+    return { key, client: clientIdOf(key), number: undefined, lastSequence: 0, isOver: false };
   }
 
   // ── the stream ─────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -28,6 +28,8 @@ export interface Demand {
   readonly timeoutMs: number;
   /** Hears what happens to the proposal until its answer. */
   readonly onProgress?: OnProgress | undefined;
+  /** See `Accept`. */
+  readonly awaitedBy?: number | undefined;
   /** The call that it came on. Default: it is never abandoned. */
   readonly origin?: Origin | undefined;
 }
@@ -207,10 +209,22 @@ export class Intake {
   }
 
   #post({ token, demand, deadline }: Pending, refusal: Refused | undefined): void {
-    const { log, entries, protocol, retry, decree = protocol === 'basic' } = demand;
+    const { log, entries, protocol, retry, awaitedBy, decree = protocol === 'basic' } = demand;
     const timeoutMs = Math.max(1, deadline - this.#ports.clock.now());
     const progress = demand.onProgress !== undefined;
-    this.#ports.post({ kind: 'propose', token, log, entries, protocol, decree, retry, timeoutMs, progress, refusal });
+    this.#ports.post({
+      kind: 'propose',
+      token,
+      log,
+      entries,
+      protocol,
+      decree,
+      retry,
+      timeoutMs,
+      progress,
+      awaitedBy,
+      refusal,
+    });
   }
 }
 

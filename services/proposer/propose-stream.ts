@@ -10,6 +10,7 @@ import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts'
 import { encodeCommands } from '../../shared/machine/entry.ts';
 import { sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
+import { learnerBit } from '../../shared/paxos/messages.ts';
 import { eachRange } from '../../shared/paxos/peers.ts';
 import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
@@ -65,8 +66,8 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   #state: State = { kind: 'new' };
   /** As the hello names it. */
   #log = '';
-  /** A learner waits for the votes, and needs the slots only if those do not come. So it is not woken for each. */
-  #isLearner = false;
+  /** It is set if the caller is a learner, which waits for the votes. It needs the slots only if those do not come, so it is not woken for each. */
+  #awaitedBy: number | undefined;
   #isFlushDue = false;
   /** Not sent yet. */
   #answers: Answered[] = [];
@@ -131,7 +132,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         : copyOf(message.hello.client);
     const { log, client = clientIdOf(key), session } = hello;
     this.#log = log;
-    this.#isLearner = hello.header.role === 'learner';
+    if (hello.header.role === 'learner') this.#awaitedBy = learnerBit(hello.header.id);
     if (session !== undefined) return this.#welcome({ log, client, session }, key);
     this.#state = { kind: 'opening', held: [] };
     new Propose(this.#node, this.#ports).open(log, client, this.#stream, timeoutMs, 'multi').then(
@@ -194,7 +195,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
 
   #propose({ log, client, session }: Session, demands: readonly ProposalsDemand[], onAnswered: () => void): void {
     const { timeoutMs } = this.#ports;
-    const origin = this.#stream;
+    const [origin, awaitedBy] = [this.#stream, this.#awaitedBy];
     const { intake } = this.#node;
     let left = 0;
     for (const { payloads, firstSequence, acknowledged, retry, progress } of demands)
@@ -208,15 +209,18 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         const onProgress = progress ? this.#onProgress.bind(this, sequence) : undefined;
         audit(this.#ports, log, origin);
         left++;
-        intake.submit({ log, entries, protocol: 'multi', retry, timeoutMs, onProgress, origin }, (answer) => {
-          this.#onAnswer(sequence, count, answer);
-          if (--left === 0) onAnswered();
-        });
+        intake.submit(
+          { log, entries, protocol: 'multi', retry, timeoutMs, onProgress, awaitedBy, origin },
+          (answer) => {
+            this.#onAnswer(sequence, count, answer);
+            if (--left === 0) onAnswered();
+          },
+        );
       }
   }
 
   #onAnswer(sequence: number, count: number, whole: Answer): void {
-    if (!this.#isLearner || whole.kind === 'refused' || whole.rest !== undefined) this.#flushAfterTurn();
+    if (this.#awaitedBy === undefined || whole.kind === 'refused' || whole.rest !== undefined) this.#flushAfterTurn();
     else if (this.#answers.length === 0) this.#node.later(this.#flush);
     this.#unanswered -= count;
     eachRange(whole, count, (answer, at, length) => {

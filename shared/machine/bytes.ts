@@ -143,6 +143,19 @@ export class ByteReader {
   }
 }
 
+/** Skips a field with an unknown number or an unexpected wire type, as every protobuf reader does. */
+export function skipField(reader: ByteReader, tag: number, depth = 0): void {
+  const wireType = tag % 8;
+  if (tag < 8) throw reader.fault(`holds field number 0 before byte ${reader.at}`);
+  if (wireType === 0) reader.varint();
+  else if (wireType === 1) reader.raw(8);
+  else if (wireType === 2) reader.raw(reader.varint());
+  else if (wireType === 5) reader.raw(4);
+  else if (wireType === 3 && depth < 16) {
+    for (let inner = reader.varint(); inner !== tag + 1; inner = reader.varint()) skipField(reader, inner, depth + 1);
+  } else throw reader.fault(`holds a field of wire type ${wireType} before byte ${reader.at}`);
+}
+
 /** Writes the bytes of lower-case hex digits; returns the position after them. Throws INVALID_ARGUMENT for any other text. */
 export function putHex(bytes: Uint8Array, at: number, digits: string): number {
   for (let i = 0; i < digits.length; i += 2) {

@@ -5,7 +5,7 @@
 import { assertNever } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
 import { SynodError } from '../base/errors.ts';
-import { ByteReader, putHex, putVarint, toHex, varintSize } from './bytes.ts';
+import { ByteReader, putHex, putVarint, skipField, toHex, varintSize } from './bytes.ts';
 
 /** Fills a slot and has no effect. */
 export interface NoOp {
@@ -221,17 +221,4 @@ function checkNumbers(reader: ByteReader, sequence: number, acknowledged: number
   // The client still awaits this answer, but the acknowledgement would drop it: the command would push its own number out of the window.
   if (acknowledged >= sequence)
     throw reader.fault(`has sequence number ${sequence} and acknowledges numbers up to ${acknowledged}`);
-}
-
-/** Skips a field with an unknown number or an unexpected wire type, as every protobuf reader does. */
-function skipField(reader: ByteReader, tag: number, depth = 0): void {
-  const wireType = tag % 8;
-  if (tag < 8) throw reader.fault(`holds field number 0 before byte ${reader.at}`);
-  if (wireType === 0) reader.varint();
-  else if (wireType === 1) reader.raw(8);
-  else if (wireType === 2) reader.raw(reader.varint());
-  else if (wireType === 5) reader.raw(4);
-  else if (wireType === 3 && depth < 16) {
-    for (let inner = reader.varint(); inner !== tag + 1; inner = reader.varint()) skipField(reader, inner, depth + 1);
-  } else throw reader.fault(`holds a field of wire type ${wireType} before byte ${reader.at}`);
 }

@@ -52,7 +52,16 @@ export interface Accept {
   readonly watermark: number;
   /** Only from a leader: the slots from here up to the watermark were chosen at this ballot. */
   readonly chosenFrom?: number | undefined;
+  /** The learners that wait for these votes, as a set of `learnerBit`s. It decides only how soon they hear of them. */
+  readonly awaitedBy?: number | undefined;
 }
+
+/** Two learners may share a bit, and then both hear at once what one of them waits for. */
+export function learnerBit(learner: number): number {
+  return 1 << (learner % 31);
+}
+
+export const ALL_LEARNERS = 2 ** 31 - 1;
 
 /**
  * A proposer has counted a phase-2 quorum for the slots [from, to) at this classic ballot. Such a ballot has one value in each slot, so one
@@ -239,13 +248,11 @@ export interface Wish {
   readonly values: boolean;
 }
 
-/** The votes of a log that somebody waits for at a learner, and that are therefore not gathered. */
+/** Whether somebody at a learner waits for all votes of a log, which are then not gathered. */
 export interface Awaited {
   readonly kind: 'awaited';
   readonly log: string;
   readonly isAll: boolean;
-  /** Otherwise only those for the entries of this client, which is the learner itself. */
-  readonly client: string | undefined;
 }
 
 /** What a learner's disk holds durably: all slots below `held`; below `agreed`, another learner has the same digest. */

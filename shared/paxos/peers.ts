@@ -65,6 +65,8 @@ export interface Forward {
   readonly timeoutMs: number;
   /** The caller wants to follow its progress. */
   readonly progress: boolean;
+  /** See `Accept`. */
+  readonly awaitedBy?: number | undefined;
 }
 
 export interface Forwarded {

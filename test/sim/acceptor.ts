@@ -407,8 +407,8 @@ export class SimAcceptor extends SimNode {
             message.kind === 'tip' ? { kind: 'reply-tip', to, message } : { kind: 'reply-learner', to, message };
           if (leaves(effect)) followers.reply(to, message, position);
         },
-        publish: (votes, position) => {
-          if (leaves({ kind: 'publish', votes })) followers.publish(votes, position);
+        publish: (votes, position, awaitedBy) => {
+          if (leaves({ kind: 'publish', votes })) followers.publish(votes, position, awaitedBy);
         },
       },
     };

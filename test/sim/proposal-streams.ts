@@ -9,14 +9,14 @@ import { Protocol } from '../../shared/wire/gen/synod/v1/proposer.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { codeOf } from '../../shared/wire/status.ts';
 import { MemoryStream } from '../support/calls.ts';
-import type { SimNode } from './node.ts';
+import type { SimLearner } from './learner.ts';
 import { LEARNER_HEADER } from './proposer.ts';
 
 export class SimProposers implements Proposers {
-  readonly #learner: SimNode;
+  readonly #learner: SimLearner;
   readonly #lives: () => boolean;
 
-  constructor(learner: SimNode, lives: () => boolean) {
+  constructor(learner: SimLearner, lives: () => boolean) {
     this.#learner = learner;
     this.#lives = lives;
   }
@@ -83,7 +83,10 @@ export class SimProposers implements Proposers {
       if (session === undefined) world.oracle.proposes(encodeEntry(sessionOpening(client)));
       stream.open((opened) => proposer.serve(opened));
       const protocol = Protocol.PROTOCOL_MULTI;
-      stream.write({ hello: { header: LEARNER_HEADER, log, protocol, client: hello.key, session }, proposals: [] });
+      stream.write({
+        hello: { header: { ...LEARNER_HEADER, id: learner.id }, log, protocol, client: hello.key, session },
+        proposals: [],
+      });
     });
     return {
       send: (proposals) => {

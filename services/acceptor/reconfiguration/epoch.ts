@@ -70,8 +70,8 @@ export function streamsWhile(
       reply: (token, message, position) => {
         if (isHeard()) learners.reply(token, message, position);
       },
-      publish: (votes, position) => {
-        if (isHeard()) learners.publish(votes, position);
+      publish: (votes, position, awaitedBy) => {
+        if (isHeard()) learners.publish(votes, position, awaitedBy);
       },
     },
   };

@@ -165,7 +165,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const watermark = watermarkAfter(log, accept.watermark, first + batch.count);
     const vote = { kind: 'vote', log: log.name, ballot, first, batch, watermark } as const;
     this.state.addVote(log, vote, this.#out.persist(vote));
-    this.#out.push({ kind: 'publish', votes: votesOf(vote, true) });
+    this.#out.push({ kind: 'publish', votes: votesOf(vote, true), awaitedBy: accept.awaitedBy });
     // The proposer that opened the ballot counts all votes, so it notices a collision as early as possible.
     if (isFast(ballot) && log.opener !== undefined && log.opener !== from && sameBallot(ballot, log.promised))
       this.#out.reply(log.opener, { ...acceptedAt(log, ballot, first, batch), voted: batch.values()[0] });

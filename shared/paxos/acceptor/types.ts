@@ -99,7 +99,7 @@ export type AcceptorEffect =
   /** False: the journal has no room for the records, and none is stored. */
   | { readonly kind: 'reply-inherit'; readonly to: string; readonly isStored: boolean }
   /** A vote, for all learners that follow. */
-  | { readonly kind: 'publish'; readonly votes: Votes }
+  | { readonly kind: 'publish'; readonly votes: Votes; readonly awaitedBy?: number | undefined }
   /** Read the votes of `log` in [from, to) from these pieces of the journal. The last record of a slot is its vote. */
   | {
       readonly kind: 'load';

@@ -137,6 +137,8 @@ export interface Proposal {
   readonly via: { readonly peer: number; readonly id: number; readonly incarnation: string } | undefined;
   /** Its progress is reported to its caller. */
   readonly progress: boolean;
+  /** See `Accept`. */
+  readonly awaitedBy: number | undefined;
   // The rest is for people, and decides nothing.
   readonly protocol: 'basic' | 'multi' | 'fast';
   /** The value of `retry` when it came. */
@@ -169,6 +171,7 @@ export type ProposerEvent =
       readonly timeoutMs: number;
       /** Report its progress to its caller. Default false. */
       readonly progress?: boolean;
+      readonly awaitedBy?: number | undefined;
       /** The role refuses it. It passes through only to end like every other proposal. */
       readonly refusal?: Refused | undefined;
     }

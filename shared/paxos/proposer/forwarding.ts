@@ -42,6 +42,7 @@ export class Forwarding {
       fast: proposal.fast,
       timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
+      awaitedBy: proposal.awaitedBy,
     };
     this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });
     // R15: until the peer answers, it may have proposed it.

@@ -11,6 +11,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { RangeMap } from '../../base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, checkNoConflict, slotsUsedUp } from '../broken-log.ts';
+import { ALL_LEARNERS } from '../messages.ts';
 import type { Accepted, ChosenAt, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Answer } from '../peers.ts';
 import type { Phase1 } from '../phase1.ts';
@@ -267,11 +268,17 @@ export class Phase2 {
   /** Sends a batch in the next free slots. */
   #send(batch: Batch, proposals: readonly Proposal[] | undefined): Flight {
     const flight = this.#flights.add(batch, proposals);
-    this.#sendAccept(undefined, flight.first, batch);
+    this.#sendFlight(undefined, flight);
     return flight;
   }
 
-  #sendAccept(to: number | undefined, first: number, batch: Batch): void {
+  /** A flight without proposals holds what an earlier leader has left, and any learner may be waiting for that. */
+  #sendFlight(to: number | undefined, { first, batch, proposals }: LeaderFlight): void {
+    const awaitedBy = proposals?.reduce((learners, proposal) => learners | (proposal.awaitedBy ?? 0), 0);
+    this.#sendAccept(to, first, batch, awaitedBy);
+  }
+
+  #sendAccept(to: number | undefined, first: number, batch: Batch, awaitedBy = ALL_LEARNERS): void {
     sendTo(this.#ctx, to, {
       kind: 'accept',
       log: this.#log,
@@ -280,14 +287,15 @@ export class Phase2 {
       batch,
       watermark: this.watermark,
       chosenFrom: this.#start < this.watermark ? this.#start : undefined,
+      awaitedBy: awaitedBy || undefined,
     });
     if (to === undefined) this.#told = this.watermark;
   }
 
   /** Sends a batch again to every acceptor whose vote for it is missing. */
-  #resend(flight: Flight): void {
+  #resend(flight: LeaderFlight): void {
     for (let acceptor = 0; acceptor < this.#ctx.quorum.size; acceptor++)
-      if ((flight.voters & (1 << acceptor)) === 0) this.#sendAccept(acceptor, flight.first, flight.batch);
+      if ((flight.voters & (1 << acceptor)) === 0) this.#sendFlight(acceptor, flight);
   }
 
   // ── answers of acceptors ───────────────────────────────────────────────────────────────────────────────────────────
@@ -471,7 +479,7 @@ export class Phase2 {
       this.#prepareNext(acceptor);
     }
     for (const flight of this.#flights.all)
-      if ((flight.voters & (1 << acceptor)) === 0) this.#sendAccept(acceptor, flight.first, flight.batch);
+      if ((flight.voters & (1 << acceptor)) === 0) this.#sendFlight(acceptor, flight);
   }
 
   // ── giving up, and finishing for others ────────────────────────────────────────────────────────────────────────────

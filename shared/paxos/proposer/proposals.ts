@@ -12,7 +12,7 @@ export const WATCHED_MAX = 1_000;
 export const CAUSE_OF = { logs: 'too-many-logs', space: 'no-space' } as const;
 
 /** What a client or a peer asks for. */
-export interface Demand extends Pick<Forward, 'log' | 'entries' | 'retry' | 'timeoutMs'> {
+export interface Demand extends Pick<Forward, 'log' | 'entries' | 'retry' | 'timeoutMs' | 'awaitedBy'> {
   readonly protocol?: Proposal['protocol'];
   readonly decree?: boolean;
   readonly progress?: boolean;
@@ -37,6 +37,7 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
     fast: demand.protocol === 'fast' || demand.fast === true,
     isDecree: demand.protocol === 'basic' || (demand.protocol === 'fast' && demand.decree === true),
     progress: isWatched,
+    awaitedBy: demand.awaitedBy,
     protocol: demand.protocol ?? 'multi',
     cameAsRetry: demand.retry,
     lastSlot: -1,

@@ -35,6 +35,7 @@ import {
   logName,
   member,
   need,
+  NOTHING,
   notBelow,
   parse,
   readBallot,
@@ -50,13 +51,14 @@ import {
   writeIdentity,
   writeOrNone,
 } from './fields.ts';
-import { readNotice, writeConfiguration } from './configuration.ts';
-import { encodeRun, joinFrames, unlessZero } from './framing.ts';
+import { readConfiguration, writeConfiguration } from './configuration.ts';
+import { bytesIn, encodeRun, joinFrames, numberIn, runOf, unlessZero, visitFrame } from './framing.ts';
+import type { DecodedRun, Mutable } from './framing.ts';
 import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readWelcome, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
-import { readPulse } from './pulse.ts';
+import { PULSE } from './pulse.ts';
 import type { Pulsed } from './pulse.ts';
 
 // ── frames ────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -72,12 +74,12 @@ export function encodeToAcceptor(messages: readonly ToAcceptor[]): Buffer {
 }
 
 /** SessionRequest.messages, ToAcceptor.accept. */
-const ACCEPT = [2, 2];
+const ACCEPT = [2, 2] as const;
 /** SessionResponse.messages, FromAcceptor.accepted. */
-const ACCEPTED = [2, 4];
+const ACCEPTED = [2, 4] as const;
 
 function encodeAccept(m: Accept): Buffer {
-  return encodeRun(ACCEPT, m, [m.batch.count, m.batch.bytes, unlessZero(m.watermark), m.chosenFrom]);
+  return encodeRun(ACCEPT, m, [m.batch.count, m.batch.bytes, unlessZero(m.watermark), m.chosenFrom, m.awaitedBy]);
 }
 
 function encodeOne(m: ToAcceptor): Buffer {
@@ -88,12 +90,22 @@ function encodeOne(m: ToAcceptor): Buffer {
 export function decodeSessionRequest(
   bytes: Uint8Array,
 ): { hello: Header | undefined; messages: ToAcceptor[] } & Pulsed {
-  const frame = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), bytes);
-  return {
-    hello: frame.hello === undefined ? undefined : readHeader(frame.hello),
-    messages: frame.messages.map(readToAcceptor),
-    ...readPulse(frame),
+  const frame: { hello: Header | undefined; messages: ToAcceptor[]; pulse?: number } = {
+    hello: undefined,
+    messages: [],
   };
+  visitFrame(bytes, ACCEPT, {
+    onRun: (run) => frame.messages.push(acceptOf(run)),
+    onNumber: (field, value) => {
+      if (field === PULSE) frame.pulse = value;
+    },
+    onOthers: (others) => {
+      const { hello, messages } = parse('synod.v1.SessionRequest', SessionRequest.decode, others);
+      if (hello !== undefined) frame.hello = readHeader(hello);
+      for (const message of messages) frame.messages.push(readToAcceptor(message));
+    },
+  });
+  return frame;
 }
 
 /** The first frame of the reply to a session: the acceptor and its disk. */
@@ -127,13 +139,20 @@ export interface SessionFrame extends Pulsed {
 
 /** Reads an acceptor's frame. Throws INVALID_ARGUMENT. */
 export function decodeSessionResponse(bytes: Uint8Array): SessionFrame {
-  const frame = parse('synod.v1.SessionResponse', (b) => SessionResponse.decode(b), bytes);
-  return {
-    welcome: frame.welcome === undefined ? undefined : readWelcome(frame.welcome),
-    messages: frame.messages.map(readFromAcceptor),
-    ...readNotice(frame.configuration),
-    ...readPulse(frame),
-  };
+  const frame: Mutable<SessionFrame> = { welcome: undefined, messages: [] };
+  visitFrame(bytes, ACCEPTED, {
+    onRun: (run) => frame.messages.push(acceptedOf(run)),
+    onNumber: (field, value) => {
+      if (field === PULSE) frame.pulse = value;
+    },
+    onOthers: (others) => {
+      const { welcome, messages, configuration } = parse('synod.v1.SessionResponse', SessionResponse.decode, others);
+      if (welcome !== undefined) frame.welcome = readWelcome(welcome);
+      if (configuration !== undefined) frame.configuration = readConfiguration(configuration);
+      for (const message of messages) frame.messages.push(readFromAcceptor(message));
+    },
+  });
+  return frame;
 }
 
 // ── proposer → acceptor ───────────────────────────────────────────────────────────────────────────────────────────────
@@ -249,26 +268,33 @@ export function writeAccept(m: Accept): wire.Accept {
     values: m.batch.bytes,
     watermark: m.watermark,
     chosenFrom: m.chosenFrom,
+    awaitedBy: m.awaitedBy ?? 0,
   };
 }
 
+/** The unary call brings an Accept as the generated decoder has read it. */
 export function readAccept(m: wire.Accept): Accept {
-  const batch = readBatch(m.first, m.count, m.values, 'accept');
+  return acceptOf(runOf(m, 'accept', [m.count, m.values, m.watermark, m.chosenFrom, m.awaitedBy]));
+}
+
+function acceptOf({ log, ballot, first, fields }: DecodedRun): Accept {
+  const batch = readBatch(first, numberIn(fields[4]) ?? 0, bytesIn(fields[5]) ?? NOTHING, 'accept');
   checkBatchLimits(batch);
-  const ballot = readBallot(m.ballot, 'accept.ballot');
   // R9: at a fast ballot, values compete for each slot.
   if (isFast(ballot) && batch.count !== 1)
     refuse(
       `an Accept with ${batch.count} values at the fast ballot ${formatBallot(ballot)}: one value in one slot is taken at fast ballots`,
     );
+  const [watermark, chosenFrom] = [numberIn(fields[6]) ?? 0, numberIn(fields[7])];
   return {
     kind: 'accept',
-    log: logName(m.log),
+    log,
     ballot,
-    first: m.first,
+    first,
     batch,
-    watermark: whole(m.watermark, 'accept.watermark'),
-    ...(m.chosenFrom !== undefined && { chosenFrom: whole(m.chosenFrom, 'accept.chosen_from') }),
+    watermark,
+    chosenFrom,
+    awaitedBy: numberIn(fields[8]) || undefined,
   };
 }
 
@@ -455,16 +481,16 @@ function readRejected(m: wire.Rejected): Rejected {
     highest: readOrNone(m.highest, 'rejected.highest'),
     watermark: whole(m.watermark, 'rejected.watermark'),
     floor: whole(m.floor, 'rejected.floor'),
-    ...readVoted(m.voted, 'rejected.voted'),
+    ...(m.voted && { voted: readVoted(m.voted, 'rejected.voted') }),
   };
 }
 
 /** A proposer may send this value again, to all acceptors. */
-function readVoted(voted: Uint8Array | undefined, field: string): { readonly voted?: Uint8Array } {
-  if (voted === undefined) return {};
+function readVoted(voted: Uint8Array | undefined, field: string): Uint8Array | undefined {
+  if (voted === undefined) return undefined;
   if (Batch.of([voted]).bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
     refuse(`${field} has ${voted.length} bytes: the limit of a value is ${LIMITS.valueBytesMax}`);
-  return { voted: copyOf(voted) };
+  return copyOf(voted);
 }
 
 function writeAccepted(m: Accepted): wire.Accepted {
@@ -473,15 +499,12 @@ function writeAccepted(m: Accepted): wire.Accepted {
 }
 
 function readAccepted(m: wire.Accepted): Accepted {
-  const ballot = readBallot(m.ballot, 'accepted.ballot');
-  return {
-    kind: 'accepted',
-    log: logName(m.log),
-    ballot,
-    first: whole(m.first, 'accepted.first'),
-    count: slotCount(m.first, m.count, 'accepted.count'),
-    ...readIdentity(ballot, m.count, m.identity === undefined ? [] : [m.identity], 'accepted'),
-    ...readVoted(m.voted, 'accepted.voted'),
-    ...(m.watermark === undefined ? {} : { watermark: whole(m.watermark, 'accepted.watermark') }),
-  };
+  return acceptedOf(runOf(m, 'accepted', [m.count, m.identity, m.voted, m.watermark]));
+}
+
+function acceptedOf({ log, ballot, first, fields }: DecodedRun): Accepted {
+  const count = slotCount(first, numberIn(fields[4]) ?? 0, 'accepted.count');
+  const identity = readIdentity(ballot, count, bytesIn(fields[5]), 'accepted');
+  const voted = readVoted(bytesIn(fields[6]), 'accepted.voted');
+  return { kind: 'accepted', log, ballot, first, count, identity, voted, watermark: numberIn(fields[7]) };
 }

@@ -85,11 +85,6 @@ export function readText(text: string, field: string, max = TEXT_MAX): string {
   return /\p{Cc}/u.test(text) ? refuse(`${field} has a control character`) : text;
 }
 
-/** The configuration in the last frame of a stream, if there is one. */
-export function readNotice(wire: WireConfiguration | undefined): { readonly configuration?: Configuration } {
-  return wire === undefined ? {} : { configuration: readConfiguration(wire) };
-}
-
 /** Throws INVALID_ARGUMENT unless the numbers ascend, and the newest comes with the one before, from which its members inherit. */
 export function readHistory(wire: readonly WireConfiguration[]): Configuration[] {
   if (wire.length > HISTORY_MAX)

@@ -168,22 +168,21 @@ export function writeBallot(ballot: Ballot): WireBallot {
 export function readIdentity(
   ballot: Ballot,
   count: number,
-  identities: readonly Uint8Array[],
+  identity: Uint8Array | undefined,
   field: string,
-): { readonly identity?: string } {
-  const [identity] = identities;
+): string | undefined {
   if (!isFast(ballot)) {
     if (identity !== undefined)
       refuse(
         `${field}: a vote at the classic ballot ${formatBallot(ballot)} with an identity, which is for fast ballots`,
       );
-    return {};
+    return undefined;
   }
-  if (identity === undefined || identities.length > 1 || count !== 1)
+  if (identity === undefined || count !== 1)
     refuse(
-      `${field}: votes at the fast ballot ${formatBallot(ballot)} for ${count} slots with ${identities.length} identities: one of each is needed`,
+      `${field}: votes at the fast ballot ${formatBallot(ballot)} for ${count} slots with ${identity === undefined ? 0 : 1} identities: one of each is needed`,
     );
-  return { identity: hexOf(identity, ID_BYTES, `${field}.identity`) };
+  return hexOf(identity, ID_BYTES, `${field}.identity`);
 }
 
 export function writeIdentity(identity: string | undefined): Uint8Array | undefined {

@@ -41,13 +41,14 @@ import {
   writeOrNone,
 } from './fields.ts';
 import { readChosenAt, writeChosenAt } from './acceptor.ts';
-import { readNotice, writeConfiguration } from './configuration.ts';
-import { encodeField, encodeRun, joinFrames, unlessZero } from './framing.ts';
+import { readConfiguration, writeConfiguration } from './configuration.ts';
+import { bytesIn, encodeField, encodeRun, joinFrames, numberIn, runOf, unlessZero, visitFrame } from './framing.ts';
+import type { DecodedRun, Mutable } from './framing.ts';
 import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
-import { readPulse } from './pulse.ts';
+import { PULSE, readPulse } from './pulse.ts';
 import type { Pulsed } from './pulse.ts';
 
 /** The first message of a learner to an acceptor. */
@@ -132,7 +133,7 @@ export function encodeToLearner(messages: readonly ToLearnerOrTip[], position: n
 /** FollowResponse.position. */
 const POSITION = 2;
 /** FollowResponse.messages, ToLearner.votes. */
-const VOTES = [3, 1];
+const VOTES = [3, 1] as const;
 
 function encodeOne(m: ToLearnerOrTip, before: Uint8Array): Buffer {
   if (m.kind === 'votes')
@@ -143,14 +144,26 @@ function encodeOne(m: ToLearnerOrTip, before: Uint8Array): Buffer {
 
 /** Reads an acceptor's frame. Throws INVALID_ARGUMENT. */
 export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
-  const frame = parse('synod.v1.FollowResponse', (b) => FollowResponse.decode(b), bytes);
-  return {
-    welcome: frame.welcome === undefined ? undefined : readWelcome(frame.welcome),
-    position: readPosition(frame.position, 'position'),
-    messages: frame.messages.map(readToLearner),
-    ...readNotice(frame.configuration),
-    ...readPulse(frame),
-  };
+  const messages: ToLearnerOrTip[] = [];
+  const frame: Mutable<FollowFrame> = { welcome: undefined, position: -1, messages };
+  visitFrame(bytes, VOTES, {
+    onRun: (run) => messages.push(votesOf(run)),
+    onNumber: (field, value) => {
+      if (field === POSITION) frame.position = readPosition(value, 'position');
+      else if (field === PULSE) frame.pulse = value;
+    },
+    onOthers: (others) => {
+      const {
+        welcome,
+        messages: more,
+        configuration,
+      } = parse('synod.v1.FollowResponse', FollowResponse.decode, others);
+      if (welcome !== undefined) frame.welcome = readWelcome(welcome);
+      if (configuration !== undefined) frame.configuration = readConfiguration(configuration);
+      for (const message of more) messages.push(readToLearner(message));
+    },
+  });
+  return frame;
 }
 
 function readHello(hello: wire.FollowHello): FollowHello {
@@ -181,10 +194,8 @@ function writeFromLearner(m: FromLearner): wire.FromLearner {
       };
     case 'ended':
       return { message: { $case: 'held', value: { log: m.log, held: 0, agreed: 0, ended: true, stopped: false } } };
-    case 'awaited': {
-      const client = m.client === undefined ? NOTHING : bytesOf(m.client, ID_BYTES, 'awaited.client');
-      return { message: { $case: 'awaited', value: { log: m.log, all: m.isAll, client } } };
-    }
+    case 'awaited':
+      return { message: { $case: 'awaited', value: { log: m.log, all: m.isAll } } };
     case 'tip?':
       return { message: { $case: 'tipQuestion', value: { log: m.log, id: m.id } } };
     default:
@@ -202,11 +213,8 @@ function readFromLearner(frame: wire.FromLearner): FromLearner {
       return { kind: 'wish', values: m.value.values };
     case 'held':
       return readHeld(m.value);
-    case 'awaited': {
-      const { log, all: isAll, client: id } = m.value;
-      const client = id.length === 0 ? undefined : hexOf(id, ID_BYTES, 'awaited.client');
-      return { kind: 'awaited', log: logName(log), isAll, client };
-    }
+    case 'awaited':
+      return { kind: 'awaited', log: logName(m.value.log), isAll: m.value.all };
     case 'tipQuestion':
       return { kind: 'tip?', log: logName(m.value.log), id: whole(m.value.id, 'tip_question.id') };
     default:
@@ -300,18 +308,15 @@ export function readRecordedLearner({ learner, learnerDisk }: wire.RecordedLearn
 }
 
 function readVotes(m: wire.Votes): Votes {
-  const ballot = readBallot(m.ballot, 'votes.ballot');
-  const first = whole(m.first, 'votes.first');
-  return {
-    kind: 'votes',
-    log: logName(m.log),
-    ballot,
-    first,
-    count: slotCount(first, m.count, 'votes.count'),
-    batch: m.values === undefined ? undefined : readBatch(first, m.count, m.values, 'votes'),
-    watermark: whole(m.watermark, 'votes.watermark'),
-    ...readIdentity(ballot, m.count, m.identities, 'votes'),
-  };
+  return votesOf(runOf(m, 'votes', [m.count, m.values, m.watermark, m.identities.at(-1)]));
+}
+
+function votesOf({ log, ballot, first, fields }: DecodedRun): Votes {
+  const count = slotCount(first, numberIn(fields[4]) ?? 0, 'votes.count');
+  const values = bytesIn(fields[5]);
+  const batch = values && readBatch(first, count, values, 'votes');
+  const identity = readIdentity(ballot, count, bytesIn(fields[7]), 'votes');
+  return { kind: 'votes', log, ballot, first, count, batch, watermark: numberIn(fields[6]) ?? 0, identity };
 }
 
 function readHead(m: wire.Head): Head | Ended {

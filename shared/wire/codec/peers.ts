@@ -173,7 +173,7 @@ function readLedLog(led: wire.LedLog): LedLog {
 }
 
 function writeForward(m: Forward): wire.Forward {
-  const { id, log, entries, retry, relayed, progress, fast = false } = m;
+  const { id, log, entries, retry, relayed, progress, fast = false, awaitedBy = 0 } = m;
   const incarnation = bytesOf(m.incarnation, INCARNATION_BYTES, 'forward.incarnation');
   return {
     id,
@@ -185,6 +185,7 @@ function writeForward(m: Forward): wire.Forward {
     relayed,
     progress,
     fast,
+    awaitedBy,
     timeoutMs: Math.min(0xffffffff, Math.max(0, Math.floor(m.timeoutMs))),
   };
 }
@@ -206,6 +207,7 @@ function readForward(m: wire.Forward): Forward {
     fast,
     timeoutMs,
     progress,
+    awaitedBy: m.awaitedBy || undefined,
   };
 }
 

@@ -1,10 +1,12 @@
 /** Heartbeats on the streams to an acceptor (`SessionRequest.pulse`). They tell who hears whom. */
-import { SessionRequest } from '../gen/synod/v1/acceptor.ts';
-import { asBuffer } from './fields.ts';
+import { encodeField } from './framing.ts';
 
-/** A frame for either stream and either direction: the field has one number in all four. */
+/** The number of the field, which is the same in both streams and both directions. */
+export const PULSE = 15;
+
+/** Makes a frame for any of the four. */
 export function encodePulse(pulse: number): Buffer {
-  return asBuffer(SessionRequest.encode({ hello: undefined, messages: [], pulse }).finish());
+  return encodeField(PULSE, pulse);
 }
 
 /** A part of a decoded frame. */

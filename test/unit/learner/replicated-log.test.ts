@@ -45,7 +45,6 @@ class Rig {
         return { send: (proposals) => stream.sent.push(proposals), close: () => (stream.isClosed = true) };
       },
     },
-    proposesAs: () => undefined,
     learner: {
       replica: { progress: () => ({ next: this.next }) as LogProgress, isInCommand: () => this.isLong },
       followed: { stopOf: () => this.stopped },

@@ -35,6 +35,9 @@ const log = 'grün/日志';
 const top = Number.MAX_SAFE_INTEGER;
 const disk = '000102030405060708090a0b0c0d0eff';
 
+const accept = { kind: 'accept', chosenFrom: undefined, awaitedBy: undefined } as const;
+const accepted = { kind: 'accepted', identity: undefined, voted: undefined, watermark: undefined } as const;
+
 const toAcceptor: ToAcceptor[] = [
   {
     kind: 'prepare',
@@ -69,11 +72,11 @@ const toAcceptor: ToAcceptor[] = [
     override: false,
     ask: false,
   },
-  { kind: 'accept', log, ballot, first: 0, batch, watermark: 0 },
-  { kind: 'accept', log, ballot: BALLOT_ZERO, first: 7, batch: batch.slice(0, 1), watermark: 2 },
-  { kind: 'accept', log, ballot: { ...ballot, round: 2 ** 48 }, first: top - 3, batch, watermark: top },
+  { ...accept, log, ballot, first: 0, batch, watermark: 0 },
+  { ...accept, log, ballot: BALLOT_ZERO, first: 7, batch: batch.slice(0, 1), watermark: 2 },
+  { ...accept, log, ballot: { ...ballot, round: 2 ** 48 }, first: top - 3, batch, watermark: top },
   { kind: 'resign', log, ballot },
-  { kind: 'accept', log, ballot, first: 9, batch, watermark: 8, chosenFrom: 0 },
+  { kind: 'accept', log, ballot, first: 9, batch, watermark: 8, chosenFrom: 0, awaitedBy: 2 ** 31 - 1 },
   { kind: 'tell', log, watermark: 17 },
   { kind: 'tell', log, watermark: 17, chosen: { ballot, from: 3, to: 5 } },
   { kind: 'alive' },
@@ -112,8 +115,8 @@ const fromAcceptor: FromAcceptor[] = [
   { ...rejected, reason: 'led', state: 'led', leader: 2, first: 0 },
   { ...rejected, reason: 'ballot', state: 'closed', first: top },
   { ...rejected, reason: 'conflict', ballot: BALLOT_ZERO, first: 4, voted: new Uint8Array([8, 1]) },
-  { kind: 'accepted', log, ballot, first: 12, count: 3 },
-  { kind: 'accepted', log, ballot: BALLOT_ZERO, first: 12, count: 1, identity: 'a7'.repeat(16) },
+  { ...accepted, log, ballot, first: 12, count: 3 },
+  { ...accepted, log, ballot: BALLOT_ZERO, first: 12, count: 1, identity: 'a7'.repeat(16) },
   {
     kind: 'accepted',
     log,
@@ -139,8 +142,8 @@ const fromLearner: FromLearner[] = [
 
 const identity = '0b'.repeat(16);
 const toLearner: ToLearnerOrTip[] = [
-  { kind: 'votes', log, ballot, first: 0, count: 3, batch, watermark: 0 },
-  { kind: 'votes', log, ballot, first: 4, count: 1000, batch: undefined, watermark: 4 },
+  { kind: 'votes', log, ballot, first: 0, count: 3, batch, watermark: 0, identity: undefined },
+  { kind: 'votes', log, ballot, first: 4, count: 1000, batch: undefined, watermark: 4, identity: undefined },
   { kind: 'votes', log, ballot: fast, first: 4, count: 1, batch: batch.slice(0, 1), watermark: 4, identity },
   { kind: 'votes', log, ballot: fast, first: 4, count: 1, batch: undefined, watermark: 4, identity },
   { kind: 'head', log, highest: -1, watermark: 0, floor: 0 },
@@ -174,6 +177,7 @@ const peerMessages: PeerMessage[] = [
     timeoutMs: 5000,
     progress: true,
     fast: true,
+    awaitedBy: 6,
   },
   { kind: 'progress', id: 1, incarnation, progress: { kind: 'forwarded', to: 2 } },
   { kind: 'progress', id: 1, incarnation, progress: { kind: 'promised', acceptor: 0, ballot } },
@@ -447,7 +451,7 @@ describe('refused at the door, with outcome none', () => {
       frame({ ...accept, ballot: { ...ballot, round: 0 } }),
       'round 0 holds the fast ballot zero alone',
     ],
-    ['proposer 0', frame({ ...accept, ballot: { ...ballot, proposer: 0 } }), 'accept.ballot.proposer is 0'],
+    ['proposer 0', frame({ ...accept, ballot: { ...ballot, proposer: 0 } }), 'ballot.proposer is 0'],
     ['no ballot', wire({ ballot: undefined }), 'accept.ballot is missing'],
     [
       'a short incarnation',
@@ -564,7 +568,7 @@ describe('refused at the door, with outcome none', () => {
     [
       'half a frame',
       () => acceptor.decodeSessionRequest(acceptor.encodeToAcceptor([accept]).subarray(0, 50)),
-      '50 bytes are not a synod.v1.SessionRequest',
+      'a frame ends inside a field of 350 bytes',
     ],
   ])('%s', (_, attempt, text) => {
     let error: unknown;

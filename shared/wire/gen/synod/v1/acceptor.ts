@@ -200,7 +200,11 @@ export interface Accept {
   /** All slots below are chosen, as far as the sender knows. */
   watermark: number;
   /** Only from a leader: the slots from here up to the watermark were chosen at this ballot. */
-  chosenFrom?: number | undefined;
+  chosenFrom?:
+    | number
+    | undefined;
+  /** The learners that wait for these votes, which therefore leave at once. Learner n has bit n modulo 31. */
+  awaitedBy: number;
 }
 
 /**
@@ -386,15 +390,12 @@ export interface Wish {
 }
 
 /**
- * Which votes of a log somebody waits for at the learner. They leave at once; an acceptor may gather all others for some
- * milliseconds. It replaces what this stream has said of the log before.
+ * Whether a read, a watch or a subscriber waits for the votes of a log at the learner. Then they leave at once; an acceptor may
+ * gather other votes for some milliseconds. It replaces what this stream has said of the log before.
  */
 export interface Awaited {
   log: string;
-  /** All of them: a read, a watch or a subscriber waits. */
   all: boolean;
-  /** Those for the entries of this client, which is the learner itself. 16 bytes, or none. */
-  client: Uint8Array;
 }
 
 /** What the learner's disk holds, durably. */
@@ -1210,6 +1211,7 @@ function createBaseAccept(): Accept {
     values: new Uint8Array(0),
     watermark: 0,
     chosenFrom: undefined,
+    awaitedBy: 0,
   };
 }
 
@@ -1235,6 +1237,9 @@ export const Accept: MessageFns<Accept> = {
     }
     if (message.chosenFrom !== undefined) {
       writer.uint32(56).uint64(message.chosenFrom);
+    }
+    if (message.awaitedBy !== 0) {
+      writer.uint32(64).uint32(message.awaitedBy);
     }
     return writer;
   },
@@ -1306,6 +1311,14 @@ export const Accept: MessageFns<Accept> = {
             }
 
             message.chosenFrom = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.awaitedBy = reader.uint32();
             continue;
           }
         }
@@ -2609,7 +2622,7 @@ export const Wish: MessageFns<Wish> = {
 };
 
 function createBaseAwaited(): Awaited {
-  return { log: "", all: false, client: new Uint8Array(0) };
+  return { log: "", all: false };
 }
 
 export const Awaited: MessageFns<Awaited> = {
@@ -2619,9 +2632,6 @@ export const Awaited: MessageFns<Awaited> = {
     }
     if (message.all !== false) {
       writer.uint32(16).bool(message.all);
-    }
-    if (message.client.length !== 0) {
-      writer.uint32(26).bytes(message.client);
     }
     return writer;
   },
@@ -2653,14 +2663,6 @@ export const Awaited: MessageFns<Awaited> = {
             }
 
             message.all = reader.bool();
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
-            message.client = reader.bytes();
             continue;
           }
         }

@@ -69,6 +69,8 @@ export interface Forward {
   /** An encoded Values message with `count` entries. They fit into one Accept, and get one answer. */
   entries: Uint8Array;
   count: number;
+  /** As in Accept. */
+  awaitedBy: number;
 }
 
 /** The entries are chosen in consecutive slots, or all are refused, unless there is a `rest`. */
@@ -437,6 +439,7 @@ function createBaseForward(): Forward {
     fast: false,
     entries: new Uint8Array(0),
     count: 0,
+    awaitedBy: 0,
   };
 }
 
@@ -471,6 +474,9 @@ export const Forward: MessageFns<Forward> = {
     }
     if (message.count !== 0) {
       writer.uint32(96).uint32(message.count);
+    }
+    if (message.awaitedBy !== 0) {
+      writer.uint32(104).uint32(message.awaitedBy);
     }
     return writer;
   },
@@ -566,6 +572,14 @@ export const Forward: MessageFns<Forward> = {
             }
 
             message.count = reader.uint32();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.awaitedBy = reader.uint32();
             continue;
           }
         }
