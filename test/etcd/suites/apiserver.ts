@@ -85,7 +85,8 @@ async function serveStores(): Promise<Stores> {
 
   async function answer(path: string): Promise<string> {
     const [, verb = '', name = `test-${++count}`] = path.split('/');
-    const { code, out, err } = await synodctl('', ['store', verb, name, '--json'], { env, listens });
+    const flags = verb === 'delete' ? ['--yes', '--json'] : ['--json'];
+    const { code, out, err } = await synodctl('', ['store', verb, name, ...flags], { env, listens });
     if (code !== 0) throw new Error(err.join('\n'));
     const { urls = [] } = JSON.parse(out.join('')) as { readonly urls?: string[] };
     return `${name} ${urls.join()}`;
