@@ -48,7 +48,7 @@ export interface Command {
   /** The greatest round of a ballot that the learner has seen in this log. */
   round: bigint;
   requests: Request[];
-  /** Counts from version 3 on. Without one, no request is put off. */
+  /** Counts from version 3 on. Without one, no request is deferred. */
   budget:
     | Budget
     | undefined;
@@ -65,7 +65,7 @@ export interface Budget {
   spare: number;
   /** For each request, a number that stands for its caller in this command; 0 if it is missing. */
   callers: number[];
-  /** The requests were put off before. They bring nothing along, and the first is carried out whatever it needs. */
+  /** The requests were deferred before. They bring nothing along, and the first is carried out whatever it needs. */
   costly: boolean;
 }
 
