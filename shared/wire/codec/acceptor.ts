@@ -100,7 +100,7 @@ export function decodeSessionRequest(
       if (field === PULSE) frame.pulse = value;
     },
     onOthers: (others) => {
-      const { hello, messages } = parse('synod.v1.SessionRequest', SessionRequest.decode, others);
+      const { hello, messages } = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), others);
       if (hello !== undefined) frame.hello = readHeader(hello);
       for (const message of messages) frame.messages.push(readToAcceptor(message));
     },
@@ -146,7 +146,11 @@ export function decodeSessionResponse(bytes: Uint8Array): SessionFrame {
       if (field === PULSE) frame.pulse = value;
     },
     onOthers: (others) => {
-      const { welcome, messages, configuration } = parse('synod.v1.SessionResponse', SessionResponse.decode, others);
+      const { welcome, messages, configuration } = parse(
+        'synod.v1.SessionResponse',
+        (b) => SessionResponse.decode(b),
+        others,
+      );
       if (welcome !== undefined) frame.welcome = readWelcome(welcome);
       if (configuration !== undefined) frame.configuration = readConfiguration(configuration);
       for (const message of messages) frame.messages.push(readFromAcceptor(message));
@@ -294,7 +298,7 @@ function acceptOf({ log, ballot, first, fields }: DecodedRun): Accept {
     batch,
     watermark,
     chosenFrom,
-    awaitedBy: numberIn(fields[8]) || undefined,
+    awaitedBy: unlessZero(numberIn(fields[8]) ?? 0),
   };
 }
 

@@ -22,7 +22,7 @@ export interface Run {
 export type Field = number | Uint8Array | undefined;
 
 /** A field that is not `optional` is left out while it has its default. */
-export function unlessZero(n: number): Field {
+export function unlessZero(n: number): number | undefined {
   return n === 0 ? undefined : n;
 }
 
@@ -181,7 +181,10 @@ class RepeatedField<T> {
 
 const LOG_NAMES = new RepeatedField((bytes) => logName(asBuffer(bytes).toString()));
 const BALLOTS = new RepeatedField((bytes) =>
-  readBallot(parse('synod.v1.Ballot', BallotMessage.decode, bytes), 'ballot'),
+  readBallot(
+    parse('synod.v1.Ballot', (b) => BallotMessage.decode(b), bytes),
+    'ballot',
+  ),
 );
 
 let last: { readonly log: string; readonly ballot: Ballot; readonly head: Uint8Array } | undefined;

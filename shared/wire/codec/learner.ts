@@ -29,7 +29,6 @@ import {
   NOTHING,
   notBelow,
   parse,
-  readBallot,
   readBatch,
   readIdentity,
   readOrNone,
@@ -157,7 +156,7 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
         welcome,
         messages: more,
         configuration,
-      } = parse('synod.v1.FollowResponse', FollowResponse.decode, others);
+      } = parse('synod.v1.FollowResponse', (b) => FollowResponse.decode(b), others);
       if (welcome !== undefined) frame.welcome = readWelcome(welcome);
       if (configuration !== undefined) frame.configuration = readConfiguration(configuration);
       for (const message of more) messages.push(readToLearner(message));
