@@ -304,9 +304,10 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a disk that is older than it once was speaks',
-    find: 'if (sameStart(own, remembered)) return undefined;\n  if (remembered.start > own.start)',
-    replace: 'if (own.start > 0) return undefined;\n  if (remembered.start > own.start)',
-    isSeldom: true,
+    find: 'return contradiction(own, remembered) ?? contradictionOfPast(this.#state(), remembered);',
+    replace: 'return undefined;',
+    // An acceptor that remembers a later start does not record this one, and that alone keeps nearly every such disk silent.
+    also: { find: 'if (this.#others.length > 0 && this.#witnesses.size === 0) return false;', replace: '' },
   },
   {
     name: 'a session that expired is opened again under its client id',

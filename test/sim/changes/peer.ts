@@ -24,14 +24,16 @@ type Ask<T> = (own: Configurations) => Promise<T>;
 
 /** So many requests arrive once more, up to so many milliseconds later: often in another configuration. */
 const ECHO = { chance: 0.05, ms: 4_000 };
+/** A seed has only a few requests about a successor, so they are repeated more often. */
+const BALLOT_ECHO_CHANCE = 0.5;
 
 export function peerOf(caller: Caller, to: SimAcceptor): Peer {
   const { acceptor, prng } = caller;
   const { world } = acceptor;
   const { delayMs, syncMs, faultsMs } = world.setup;
-  const changing = <T>(limitMs: number, ask: Ask<T>, isRoutine = false): Promise<T> => {
+  const changing = <T>(limitMs: number, ask: Ask<T>, isRoutine = false, echoChance = ECHO.chance): Promise<T> => {
     const isFaulty = world.schedule.now < faultsMs;
-    if (isFaulty && prng.chance(ECHO.chance))
+    if (isFaulty && prng.chance(echoChance))
       world.schedule.after(prng.next() * ECHO.ms, () => {
         to.receive(() => {
           answer(to, ask, () => undefined);
@@ -52,7 +54,7 @@ export function peerOf(caller: Caller, to: SimAcceptor): Peer {
       ),
     ballot: (id, ballot, successor) => {
       if (successor !== undefined) world.reached('proposes', acceptor);
-      return changing(CALL_MS.ballot, (own) => own.peer.ballot(id, ballot, successor));
+      return changing(CALL_MS.ballot, (own) => own.peer.ballot(id, ballot, successor), false, BALLOT_ECHO_CHANCE);
     },
     list: (request) => changing(CALL_MS.handOver, (own) => own.peer.list(request)),
     handOver: (number, logs) => {

@@ -127,7 +127,7 @@ function drawChanges(prng: Prng, setup: Setup, acceptors: number, parts: Part[])
   const ids = Array.from({ length: acceptors }, (_, at) => at + 1);
   const change = (at: number, members: readonly number[], isPatient: boolean): SimQuorums => {
     const waitMs = prng.chance(0.2) ? prng.next() * 500 : 0;
-    const quorums = drawQuorumsOf(prng, members.length);
+    const quorums = drawSuccessorQuorums(prng, members.length);
     parts.push({ at, kind: 'change', members, quorums, waitMs, isPatient });
     return quorums;
   };
@@ -146,6 +146,12 @@ function drawChanges(prng: Prng, setup: Setup, acceptors: number, parts: Part[])
     drawBurst(prng, setup, at, `late-${number}`, parts);
     for (let i = prng.below(3); i > 0; i--) parts.push({ at, ...drawAmbush(prng, setup) });
   }
+}
+
+/** Only systems whose phase-1 quorums can miss each other let `leftOpen` strike, so they are drawn more often than others. */
+function drawSuccessorQuorums(prng: Prng, acceptors: number): SimQuorums {
+  const isUneven = (acceptors === 4 || acceptors === 5) && prng.chance(0.3);
+  return isUneven ? { kind: 'sizes', phase1: 2, phase2: acceptors - 1 } : drawQuorumsOf(prng, acceptors);
 }
 
 /** One more, one fewer, one for another, the same, or any three to six. */
