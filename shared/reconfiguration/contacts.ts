@@ -29,6 +29,8 @@ export interface Own {
   peerOf(endpoint: Endpoint): Peer;
   /** Takes note of configurations that are chosen. */
   learn(history: readonly Configuration[]): void;
+  /** Takes note of a successor that some acceptor has voted for. */
+  heardOfVote(successor: Configuration): void;
 }
 
 export interface Heard {
@@ -130,7 +132,7 @@ export class Contacts {
     const own = this.#own;
     const number = own.history.at(-1)?.number ?? 0;
     const knows = !reserve && (this.heard(endpoint)?.standing.number ?? 0) >= number;
-    const { standing, history } = await own
+    const { standing, history, proposed } = await own
       .peerOf(endpoint)
       .exchange({ number, history: knows ? [] : own.history, reserve });
     const [before, at] = [this.heard(endpoint), this.#clock.now()];
@@ -140,6 +142,7 @@ export class Contacts {
       at,
     });
     own.learn(history);
+    if (proposed !== undefined) own.heardOfVote(proposed);
     return standing;
   }
 

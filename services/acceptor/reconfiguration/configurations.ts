@@ -266,12 +266,19 @@ export class Configurations implements Own {
 
   /**
    * The hello of a learner that is ahead. The acceptor that told it may be lost, and no other may know. The hello names the configuration
-   * without its members, so only an acceptor that has voted for it can follow. Any other pauses.
+   * without its members, so only an acceptor that has voted for it can follow at once. Any other pauses.
    */
   heardLearner({ id, configuration, configurationNumber: number = 1 }: Header): void {
     const { proposed } = this;
     if (proposed?.id === configuration) this.learn([...this.history, proposed]);
-    else if (number > this.number && this.history.length > 0) this.#overtaken.byLearner(id, number, this.number);
+    else if (number > this.number && this.history.length > 0)
+      this.#overtaken.byLearner(id, { id: configuration, number }, this.number);
+  }
+
+  /** A learner calls only the members of its configuration. If none of them has voted for it, they get it from an acceptor that has. */
+  heardOfVote(successor: Configuration): void {
+    if (successor.previous === this.history.at(-1)?.id && this.#overtaken.isBy(successor))
+      this.learn([...this.history, successor]);
   }
 
   #logChange(newest: Configuration): void {

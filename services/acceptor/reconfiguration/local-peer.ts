@@ -27,7 +27,7 @@ import type { TransferSource } from './transfer-source.ts';
 const CATCH_UP_MS = 2;
 
 /** Where the acceptor stands, as `Configurations` knows it. */
-interface Answering extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'learn'> {
+interface Answering extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'proposed' | 'learn'> {
   readonly number: number;
   readonly epochs: ReadonlyMap<number, Epoch>;
   readonly contacts: Contacts;
@@ -77,7 +77,11 @@ export class LocalPeer implements Peer {
     own.learn(history);
     const newest = own.history.at(-1);
     if (reserve) await this.#reserveAfter(number, history.at(-1));
-    return { standing: own.standing, history: (newest?.number ?? 0) > number ? own.history : [] };
+    return {
+      standing: own.standing,
+      history: (newest?.number ?? 0) > number ? own.history : [],
+      proposed: own.proposed,
+    };
   }
 
   /** Makes the journal for the configuration after the caller's. */

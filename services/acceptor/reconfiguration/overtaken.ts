@@ -5,15 +5,15 @@
 import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
+import type { Named } from '../../../shared/reconfiguration/peer.ts';
 
 /** What a learner said holds for this long. It says it again with each try to connect. Milliseconds. */
 const SAID_MS = 10_000;
 /** In every change, some learner hears of it a moment before some acceptor. Only a longer pause is logged. Milliseconds. */
 const USUAL_MS = 2_000;
 
-interface Claim {
+interface Claim extends Named {
   readonly learner: number;
-  readonly number: number;
   readonly since: number;
   readonly at: number;
   isLogged: boolean;
@@ -34,12 +34,17 @@ export class Overtaken {
     return holds ? { kind: 'overtaken', learner: claim.learner, theirs: claim.number, own: number } : undefined;
   }
 
-  /** A learner of this cluster is in configuration `number`, and this acceptor in the earlier one `own`. */
-  byLearner(learner: number, number: number, own: number): void {
+  /** Whether a learner has said that it is in this configuration, which is therefore chosen. */
+  isBy({ id }: Named): boolean {
+    return this.#claim?.id === id;
+  }
+
+  /** A learner of this cluster is in the named configuration, and this acceptor in the earlier one with the number `own`. */
+  byLearner(learner: number, { id, number }: Named, own: number): void {
     const at = this.#ports.clock.now();
     const before = this.because(own) === undefined ? undefined : this.#claim;
     const { since = at, isLogged = false } = before ?? {};
-    this.#claim = { learner, number, since, at, isLogged };
+    this.#claim = { learner, id, number, since, at, isLogged };
     if (isLogged || at - since < USUAL_MS) return;
     this.#claim.isLogged = true;
     this.#ports.log.error(

@@ -47,6 +47,8 @@ export interface Exchange {
 export interface Exchanged {
   readonly standing: Standing;
   readonly history: readonly Configuration[];
+  /** The successor that the answering acceptor has voted for. */
+  readonly proposed?: Configuration | undefined;
 }
 
 /** The journal that an answer comes from. */
@@ -98,12 +100,20 @@ export function readStanding(standing: wire.Standing | undefined): Standing {
   return { ...s, acceptor, disk, isMember, isComplete, trouble: shortened(s.trouble) };
 }
 
-export function writeExchanged({ standing, history }: Exchanged): wire.ExchangeResponse {
-  return { standing: writeStanding(standing), history: history.map(writeConfiguration) };
+export function writeExchanged({ standing, history, proposed }: Exchanged): wire.ExchangeResponse {
+  return {
+    standing: writeStanding(standing),
+    history: history.map(writeConfiguration),
+    proposed: proposed && writeConfiguration(proposed),
+  };
 }
 
-export function readExchanged({ standing, history }: wire.ExchangeResponse): Exchanged {
-  return { standing: readStanding(standing), history: readHistory(history) };
+export function readExchanged({ standing, history, proposed }: wire.ExchangeResponse): Exchanged {
+  return {
+    standing: readStanding(standing),
+    history: readHistory(history),
+    proposed: proposed && readConfiguration(proposed, 'proposed'),
+  };
 }
 
 export function writeRegister({ disk, promised, vote }: Register & { disk: string }): wire.BallotResponse {

@@ -81,9 +81,12 @@ describe('what is written is read again', () => {
   test('the answers of acceptors', () => {
     const flags = { isMember: true, speaks: false, isComplete: false, holdsPrevious: true, lacksSpace: true };
     const standing = { acceptor: 4, disk: diskOf(4), number: 2, copied: 5, logs: 7, trouble: 'why', ...flags };
-    expect(codec.readExchanged(codec.writeExchanged({ standing, history: [first, second] }))).toMatchObject({
+    expect(
+      codec.readExchanged(codec.writeExchanged({ standing, history: [first, second], proposed: second })),
+    ).toMatchObject({
       standing,
       history: [first, second],
+      proposed: second,
     });
     for (const each of [register, NO_CHANGE.register].map((it) => ({ ...it, disk: diskOf(1) })))
       expect(codec.readRegister(codec.writeRegister(each))).toEqual(each);

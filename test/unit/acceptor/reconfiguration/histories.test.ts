@@ -526,6 +526,20 @@ describe('a disk that went back to before a change', () => {
     for (const id of [2, 3, 4]) expect(cluster.own(id).standing).toMatchObject({ number: 2, speaks: true });
   });
 
+  test('one that has not voted for it gets it from one that has, which the learner does not reach', async () => {
+    const { cluster, hello } = await toldToLearnerAlone();
+    cluster.own(3).heardLearner(hello);
+    await cluster.until(() => [2, 3, 4].every((id) => cluster.own(id).standing.isComplete), 5_000);
+    for (const id of [2, 3, 4]) expect(cluster.own(id).standing).toMatchObject({ number: 2, speaks: true });
+  });
+
+  test('a vote of another acceptor for another successor does not end the pause', async () => {
+    const { cluster, hello } = await toldToLearnerAlone();
+    cluster.own(3).heardLearner({ ...hello, configuration: '0123456789abcdef' });
+    await cluster.run(3_000);
+    expect(cluster.own(3).standing).toMatchObject({ number: 1, speaks: false });
+  });
+
   test('one that has voted for another successor only pauses', async () => {
     const { cluster, hello } = await toldToLearnerAlone();
     cluster.own(2).heardLearner({ ...hello, configuration: '0123456789abcdef' });

@@ -125,6 +125,8 @@ export interface ExchangeResponse {
     | undefined;
   /** Empty unless it goes further than the caller's. */
   history: Configuration[];
+  /** The successor that this acceptor has voted for. It need not be chosen. */
+  proposed?: Configuration | undefined;
 }
 
 export interface BallotRequest {
@@ -996,7 +998,7 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
 };
 
 function createBaseExchangeResponse(): ExchangeResponse {
-  return { standing: undefined, history: [] };
+  return { standing: undefined, history: [], proposed: undefined };
 }
 
 export const ExchangeResponse: MessageFns<ExchangeResponse> = {
@@ -1006,6 +1008,9 @@ export const ExchangeResponse: MessageFns<ExchangeResponse> = {
     }
     for (const v of message.history) {
       Configuration.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.proposed !== undefined) {
+      Configuration.encode(message.proposed, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1037,6 +1042,14 @@ export const ExchangeResponse: MessageFns<ExchangeResponse> = {
             }
 
             message.history.push(Configuration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.proposed = Configuration.decode(reader, reader.uint32());
             continue;
           }
         }
