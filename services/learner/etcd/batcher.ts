@@ -35,6 +35,8 @@ export type Answering<T> = (result: Result, reader: Reader) => T | Promise<T>;
 const IN_FLIGHT_MAX = 8;
 /** Requests wait for the command before theirs until they weigh this much, or it was sent this long ago. */
 const GATHERED = { weight: LIMITS.batchBytesMax / 4, ms: 20 };
+/** A command with this many requests is a sign of load, under which larger commands are worth a short wait. */
+const BUSY_REQUESTS = 8;
 /** As in etcd, where a header of some bytes counts too. */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
 /** Each operation adds to the work of its command, so it weighs at least this many bytes. */
@@ -57,9 +59,8 @@ export class Batcher {
   readonly #waiting = new FairQueue<Pending>();
   #weight = 0;
   #inFlight = 0;
-  /** When the last command was sent, and whether that is so long ago that no request should wait for it. */
-  #sentAt = 0;
-  #isOverdue = false;
+  /** The next command is sent when this many requests wait, or at this time. */
+  #due = { requests: 0, at: 0 };
   #cancelTimer: (() => void) | undefined;
   #willFlush = false;
 
@@ -100,7 +101,8 @@ export class Batcher {
 
   get #maySend(): boolean {
     if (this.#waiting.length === 0 || this.#inFlight === IN_FLIGHT_MAX) return false;
-    return this.#inFlight === 0 || this.#isOverdue || this.#weight >= GATHERED.weight;
+    const { requests, at } = this.#due;
+    return this.#waiting.length >= requests || this.#weight >= GATHERED.weight || this.#store.ports.clock.now() >= at;
   }
 
   #flushWhenDue(): void {
@@ -110,10 +112,17 @@ export class Batcher {
       if (!this.#willFlush) soon(this.#flush);
       this.#willFlush = true;
     } else if (this.#waiting.length > 0 && this.#inFlight < IN_FLIGHT_MAX)
-      this.#cancelTimer ??= clock.after(Math.max(0, this.#sentAt + GATHERED.ms - clock.now()), () => {
-        this.#isOverdue = true;
+      this.#cancelTimer ??= clock.after(Math.max(0, this.#due.at - clock.now()), () => {
+        this.#gather(0, 0);
         this.#flush();
       });
+  }
+
+  /** Holds the next command back until `requests` requests wait, or `ms` milliseconds have passed. */
+  #gather(requests: number, ms: number): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.#due = { requests, at: this.#store.ports.clock.now() + ms };
   }
 
   readonly #flush = (): void => {
@@ -144,8 +153,9 @@ export class Batcher {
 
   async #send(batch: readonly Pending[]): Promise<void> {
     this.#inFlight++;
-    this.#cancelTimer?.();
-    [this.#cancelTimer, this.#isOverdue, this.#sentAt] = [undefined, false, this.#store.ports.clock.now()];
+    this.#gather(Infinity, GATHERED.ms);
+    const { clock } = this.#store.ports;
+    const sentAt = clock.now();
     const answers: unknown[] = [];
     try {
       const operations = batch.reduce((sum, each) => sum + each.operations, 0);
@@ -162,7 +172,12 @@ export class Batcher {
     } catch (error) {
       for (const { reject } of batch) reject(error);
     }
-    this.#inFlight--;
+    if (--this.#inFlight === 0) {
+      // Busy clients call again as soon as they have their answers. If the requests that wait left at once, the clients would split
+      // into two groups that take turns, and commands would be half as large. The wait at most doubles the time of a command.
+      const expected = batch.length < BUSY_REQUESTS ? 0 : this.#waiting.length + batch.length;
+      this.#gather(expected, Math.min(GATHERED.ms, clock.now() - sentAt));
+    }
     this.#flushWhenDue();
   }
 }

@@ -72,6 +72,26 @@ test.each(['is applied', 'takes long'])(
   },
 );
 
+test.each([
+  ['after a few requests, the next leaves at once', { answered: 7, back: 0, ms: 0 }, [7, 1]],
+  ['after many, it waits for their clients', { answered: 8, back: 7, ms: 2 }, [8]],
+  ['it leaves when they are all back', { answered: 8, back: 8, ms: 0 }, [8, 9]],
+  ['it waits no longer than the last command took', { answered: 8, back: 2, ms: 3 }, [8, 3]],
+])('%s', async (_, { answered, back, ms }, sizes) => {
+  const clock = new ManualClock();
+  const { submit, sent } = setUp(clock);
+  for (let i = 0; i < answered; i++) void submit(putOf(1));
+  await nextTick();
+  void submit(putOf(1));
+  clock.advance(3);
+  sent[0]!.apply();
+  await nextTick();
+  for (let i = 0; i < back; i++) void submit(putOf(1));
+  clock.advance(ms);
+  await nextTick();
+  expect(sent.map(({ requests }) => requests.length)).toEqual(sizes);
+});
+
 test('64 writers of 1 MiB wait and are all done, while a renewal passes them', async () => {
   const { node } = await new StoreLog(new ManualClock()).join(1);
   node.start();
