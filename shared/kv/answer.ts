@@ -202,7 +202,7 @@ function putList(out: Buffer, begin: number, { reader, tag, keysOnly }: Form, ke
   let at = begin;
   for (const found of keys) {
     at = putTagged(out, at, tag, keyValueSize(found, keysOnly));
-    at = putKeyValue(out, at, found, keysOnly ? undefined : reader.eventOf(found.state).value);
+    at = putKeyValue(out, at, found, keysOnly ? undefined : reader.lendValue(found.state));
   }
   return at;
 }

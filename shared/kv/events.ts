@@ -103,6 +103,13 @@ export class Events {
     return event;
   }
 
+  /** The value of an event that the index names, valid until the next read. It ends the row, so nothing needs to be decoded. */
+  lendValue(state: KeyState): Uint8Array {
+    const row = this.#rows.get(this.#keyAt(state), true);
+    if (row === undefined) throw this.missing(state);
+    return row.subarray(row.length - state.size);
+  }
+
   missing({ revision, sub }: Place): Error {
     return this.#rows.damage(`lacks event ${sub} of revision ${revision}`);
   }

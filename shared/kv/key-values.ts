@@ -1,5 +1,4 @@
 /** Writes etcd's `KeyValue` straight from the index and the events. A generated object for each key of a list would cost more than reading it. */
-import { putPart } from '../base/bytes.ts';
 import { putVarint, varintSize } from '../machine/bytes.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Event } from './events.ts';
@@ -28,8 +27,11 @@ export function putKeyValue(out: Buffer, begin: number, { key, state }: Found, v
   at = putTagged(out, at, TAG.create, state.create);
   at = putTagged(out, at, TAG.revision, state.revision);
   at = putTagged(out, at, TAG.version, state.version);
-  if (value !== undefined && value.length > 0)
-    at = putPart(out, putTagged(out, at, TAG.value, value.length), value, 0, value.length);
+  if (value !== undefined && value.length > 0) {
+    at = putTagged(out, at, TAG.value, value.length);
+    out.set(value, at);
+    at += value.length;
+  }
   if (state.lease === 0n) return at;
   out[at++] = TAG.lease;
   let rest = BigInt.asUintN(64, state.lease);

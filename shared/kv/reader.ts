@@ -97,6 +97,12 @@ export class Reader {
     return this.#generation.events.require(state);
   }
 
+  /** Only the value of that event, for a caller that is done with it before the next read. */
+  lendValue(state: KeyState): Uint8Array {
+    this.#requireReadable();
+    return this.#generation.events.lendValue(state);
+  }
+
   /** Follows each key back through its events to this reader's place, and leaves out the keys that did not exist there. */
   *#asTheyWere(newest: readonly Found[]): Pages<Found[]> {
     const found: Found[] = [];

@@ -19,7 +19,8 @@ import type { Row } from '../machine/state-machine.ts';
 
 /** What a store needs of the replica that holds its rows. Reading a row with a wrong checksum throws. */
 export interface StoreRows {
-  get(key: Uint8Array): Uint8Array | undefined;
+  /** A value that is lent is not copied, and is valid only until the next read. */
+  get(key: Uint8Array, isLent?: boolean): Uint8Array | undefined;
   /** The rows with from ≤ key < below, whatever this command has `set` or deleted. Leave the loop before yielding. */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
   /** Adds a new row with the value `header` + `value`. It may reach the disk before its command has ended. */

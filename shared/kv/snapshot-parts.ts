@@ -66,7 +66,7 @@ function encodeKeys(reader: Reader, keys: readonly Found[]): Uint8Array {
   for (const [number, found] of keys.entries()) {
     const size = sizes[number] as number;
     at = putTagged(out, putVarint(out, at, fieldSize(size)), KEY_TAG, size);
-    at = putKeyValue(out, at, found, reader.eventOf(found.state).value);
+    at = putKeyValue(out, at, found, reader.lendValue(found.state));
   }
   return out;
 }

@@ -77,7 +77,7 @@ function* holds(reader: Reader, compare: Compare, look: Look | undefined): Steps
     for (const { state } of page) {
       isEmpty = false;
       look?.(readsValue ? state.size : 0);
-      if (!isAsWanted(compare, state, readsValue ? reader.eventOf(state).value : NO_VALUE)) return false;
+      if (!isAsWanted(compare, state, readsValue ? reader.lendValue(state) : NO_VALUE)) return false;
       if (pace.isPauseAfter(readsValue ? state.size : 0)) yield;
     }
     // A page of deleted keys is empty, and has taken its time all the same.

@@ -16,12 +16,16 @@ export function seal(key: Uint8Array, value: Uint8Array, rest?: Uint8Array): Uin
   const sealed = Buffer.allocUnsafe(end + CHECKSUM_BYTES);
   sealed.set(value);
   if (rest !== undefined) sealed.set(rest, value.length);
-  putUint32(sealed, end, crc32(unseal(sealed), seedOf(key)) ^ maskOf(key));
+  putUint32(sealed, end, checksumOf(key, unseal(sealed)) ^ maskOf(key));
   return sealed;
 }
 
 export function isIntact(key: Uint8Array, sealed: Uint8Array): boolean {
-  return sealed.length >= CHECKSUM_BYTES && checksumIn(key, sealed) === crc32(unseal(sealed), seedOf(key));
+  return sealed.length >= CHECKSUM_BYTES && checksumIn(key, sealed) === checksumOf(key, unseal(sealed));
+}
+
+export function checksumOf(key: Uint8Array, value: Uint8Array): number {
+  return crc32(value, seedOf(key));
 }
 
 /** A view of the value without its checksum. It checks nothing. */

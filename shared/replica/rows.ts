@@ -6,7 +6,7 @@ import { compareBytes } from '../base/batch.ts';
 import { after } from '../base/bytes.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { Changes } from './changes.ts';
-import { CHECKSUM_BYTES, checksumIn, isIntact, seal, unseal } from './checksums.ts';
+import { CHECKSUM_BYTES, checksumIn, checksumOf, seal, unseal } from './checksums.ts';
 import type { Change, DiskSnapshot, DiskView, RowDisk } from './disk.ts';
 import type { KeySpan } from './keys.ts';
 
@@ -38,7 +38,8 @@ export class RowView {
     return this.find(key)?.value;
   }
 
-  find(key: Uint8Array): CheckedRow | undefined {
+  /** A value that is lent is valid until the next read. */
+  find(key: Uint8Array, isLent = false): CheckedRow | undefined {
     for (let at = this.layers.length - 1; at >= 0; at--) {
       const change = (this.layers[at] as Changes).get(key);
       if (change !== undefined)
@@ -46,7 +47,7 @@ export class RowView {
     }
     const sealed = this.disk.get(key);
     this.workBytes += ROW_BYTES + (sealed?.length ?? 0);
-    return sealed && check({ key, value: sealed }, false);
+    return sealed && check({ key, value: sealed }, isLent);
   }
 
   /** The rows with from ≤ key < below. Leave the loop before anything is written. If they are lent, each is valid until the next read. */
@@ -160,12 +161,9 @@ export class Rows extends RowView {
 }
 
 function check({ key, value: sealed }: Row, isLent: boolean): CheckedRow {
-  if (!isIntact(key, sealed)) return { key, value: DAMAGED, checksum: 0 };
-  let value = unseal(sealed);
-  if (!isLent) {
-    const lent = value;
-    value = Buffer.allocUnsafe(lent.length);
-    value.set(lent);
-  }
-  return { key, value, checksum: checksumIn(key, sealed) };
+  if (sealed.length < CHECKSUM_BYTES) return { key, value: DAMAGED, checksum: 0 };
+  const lent = unseal(sealed);
+  const checksum = checksumIn(key, sealed);
+  if (checksum !== checksumOf(key, lent)) return { key, value: DAMAGED, checksum: 0 };
+  return { key, value: isLent ? lent : Buffer.from(lent), checksum };
 }

@@ -25,8 +25,8 @@ export class ReplicaStoreRows implements StoreRows {
     this.#log = log;
   }
 
-  get(key: Uint8Array): Uint8Array | undefined {
-    return this.#find(this.#storedKey(key))?.value;
+  get(key: Uint8Array, isLent = false): Uint8Array | undefined {
+    return this.#find(this.#storedKey(key), isLent)?.value;
   }
 
   *range(from: Uint8Array, below: Uint8Array): Iterable<Row> {
@@ -61,7 +61,7 @@ export class ReplicaStoreRows implements StoreRows {
   }
 
   #replace(key: Uint8Array, sealed: Uint8Array | undefined): void {
-    const before = this.#find(key);
+    const before = this.#find(key, true);
     if (before !== undefined) this.#difference.countChecksum(before.checksum, -1);
     this.#pending.set(textOfBytes(key), { key, value: sealed });
   }
@@ -71,11 +71,11 @@ export class ReplicaStoreRows implements StoreRows {
     return sealed;
   }
 
-  #find(key: Uint8Array): CheckedRow | undefined {
+  #find(key: Uint8Array, isLent: boolean): CheckedRow | undefined {
     const change = this.#pending.size === 0 ? undefined : this.#pending.get(textOfBytes(key));
     if (change !== undefined)
       return change.value && { key, value: unseal(change.value), checksum: checksumIn(key, change.value) };
-    const row = this.#rows.find(key);
+    const row = this.#rows.find(key, isLent);
     return row && this.#requireIntact(row);
   }
 
