@@ -3,15 +3,16 @@
  * events. A deleted key stays until a sweep removes its last event, because readers of older revisions find its history through it.
  *
  * The tree maps a key to the number of an entry, and the fields of all entries lie in typed arrays. With an object for each key, a
- * full garbage collection would take seconds.
+ * full garbage collection would take seconds. A search of a large tree misses the processor's cache a dozen times, so a table of hints
+ * is asked first. A hint may be wrong, and then the tree decides.
  */
 import { BTree } from '../base/btree.ts';
 import { compareKeys } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import type { KeyState, Place } from './events.ts';
 
-/** The memory that a key takes beyond its own bytes: the header of its string, its share of the tree, and its entry. */
-export const INDEX_BYTES_PER_KEY = 90;
+/** The memory that a key takes beyond its own bytes: the header of its string, its share of the tree and the hints, and its entry. */
+export const INDEX_BYTES_PER_KEY = 110;
 
 /** An entry has five cells of eight bytes. The last cell holds `sub` and `size`, with four bytes each. */
 const CELLS = 5;
@@ -27,27 +28,33 @@ export class KeyIndex {
   #floats = new Float64Array(16 * CELLS);
   #ids = new BigInt64Array(this.#floats.buffer);
   #words = new Uint32Array(this.#floats.buffer);
-  #used = 0;
+  /** The key of each entry, or undefined if the entry is free. */
+  readonly #keys: (string | undefined)[] = [];
+  /** For each hash of a key, the entry that was last found with that hash. The length is a power of two. */
+  #hints = new Uint32Array(32);
   /** The first entry that is free again, or −1. Each free entry holds the number of the next in the place of its revision. */
   #free = -1;
 
   /** The key's newest state, also if it is deleted. */
   get(key: string): KeyState | undefined {
-    const entry = this.#tree.get(key);
+    const entry = this.#find(key);
     return entry === undefined ? undefined : this.stateOf(entry);
   }
 
   /** The entry of a key. A key that is not in the index yet is added with revision 0 and version 0, and must then be written. */
   claim(key: string): number {
-    return this.#tree.get(key) ?? this.claimNew(key);
+    return this.#find(key) ?? this.claimNew(key);
   }
 
   /** The same, with one search less if the key is new, and one more if it is not. */
   claimNew(key: string): number {
-    const entry = this.#free >= 0 ? this.#free : this.#used;
+    const entry = this.#free >= 0 ? this.#free : this.#keys.length;
     if (!this.#tree.setIfNotPresent(key, entry)) return this.#tree.get(key) as number;
     this.bytes += key.length + INDEX_BYTES_PER_KEY;
-    return this.#allocate();
+    this.#allocate();
+    this.#keys[entry] = key;
+    this.#hints[this.#hashOf(key)] = entry;
+    return entry;
   }
 
   write(entry: number, state: KeyState): void {
@@ -90,6 +97,7 @@ export class KeyIndex {
     const entry = this.#tree.get(key);
     if (entry === undefined) return;
     this.#tree.delete(key);
+    this.#keys[entry] = undefined;
     this.bytes -= key.length + INDEX_BYTES_PER_KEY;
     this.#floats[entry * CELLS + REVISION] = this.#free;
     this.#free = entry;
@@ -109,21 +117,37 @@ export class KeyIndex {
     return next;
   }
 
-  #allocate(): number {
+  #find(key: string): number | undefined {
+    const hash = this.#hashOf(key);
+    const hint = this.#hints[hash] as number;
+    if (this.#keys[hint] === key) return hint;
+    const entry = this.#tree.get(key);
+    if (entry !== undefined) this.#hints[hash] = entry;
+    return entry;
+  }
+
+  /** This is FNV-1a. Keys that are chosen to collide cost no more than a search of the tree. */
+  #hashOf(key: string): number {
+    let hash = 0;
+    for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
+    return (hash ^ (hash >>> 16)) & (this.#hints.length - 1);
+  }
+
+  #allocate(): void {
     if (this.#free >= 0) {
       const entry = this.#free;
       this.#free = this.#floats[entry * CELLS + REVISION] as number;
       this.#floats.fill(0, entry * CELLS, (entry + 1) * CELLS);
-      return entry;
-    }
-    if (this.#used * CELLS === this.#floats.length) {
+    } else if (this.#keys.length * CELLS === this.#floats.length) {
       const cells = this.#floats.buffer.transfer(2 * this.#floats.byteLength);
       [this.#floats, this.#ids, this.#words] = [
         new Float64Array(cells),
         new BigInt64Array(cells),
         new Uint32Array(cells),
       ];
+      // A longer hash has one more bit, so both halves begin with the hints so far.
+      const half = this.#hints.length;
+      this.#hints = new Uint32Array(this.#hints.buffer.transfer(2 * this.#hints.byteLength)).copyWithin(half, 0);
     }
-    return this.#used++;
   }
 }
