@@ -1,8 +1,8 @@
 /**
  * Gathers the requests of clients into commands. Each command costs all members a fixed price, so what comes while one is on its way
- * waits for that, and goes into the next: commands grow with the load, and a lone request never waits. Only large commands, and those
- * to a slow or distant leader, follow one another without waiting. If the outcome of a command is unknown, so is that of its requests
- * (R12).
+ * waits for that, and goes into the next: commands grow with the load, and under light load a lone request never waits. Only large
+ * commands, and those to a slow or distant leader, follow one another without waiting. If the outcome of a command is unknown, so is
+ * that of its requests (R12).
  */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { FairQueue } from '../../../shared/base/fair-queue.ts';
