@@ -102,6 +102,13 @@ describe('the first task', () => {
     );
   });
 
+  test('does not blame the learners, which notice first that two of three acceptors are cut off', () => {
+    const why = text('no learner can follow');
+    const verdict = { health: 'bad', canDecide: false, title: why, why } as const;
+    expect(outcomeOf(STUCK, { ...seats([], 3, [2, 3]), verdict }).health).toBe('warn');
+    expect(outcomeOf(STUCK, { ...seats([3]), verdict }).text.en).toBe('Value 7 is stuck. no learner can follow.');
+  });
+
   test('says that two quorums share an acceptor only where they do', () => {
     expect(hintOf('done', seats([], 5)).en).toContain('always share');
     expect(hintOf('done', seats([], 5, [], 2)).en).not.toContain('always share');

@@ -113,9 +113,11 @@ function stuckText({ value }: Beat, { quorum, verdict, hindrance, untouched }: S
   });
   const because = ({ en, zh }: Text): Told => stuck(text(`: ${en}`, `：${zh}`));
   if (quorum.health === 'bad') return because(votesText(quorum, false));
-  if (verdict.canDecide === false) return stuck(text(`. ${verdict.title.en}`, `。${verdict.title.zh}`));
-  // The log loses its leader before the members notice that too few acceptors are left, and that is not the cause.
-  if (hindrance !== undefined && untouched >= (quorum.needed ?? 0)) return because(hindrance);
+  // The log may lose its leader or its learners before the members notice that too few acceptors are left, and that is not the cause.
+  if (untouched >= (quorum.needed ?? 0)) {
+    if (verdict.canDecide === false) return stuck(text(`. ${verdict.title.en}`, `。${verdict.title.zh}`));
+    if (hindrance !== undefined) return because(hindrance);
+  }
   return {
     health: 'warn',
     text: text(
