@@ -1,6 +1,6 @@
 /**
- * `npm test`: installs and builds what is missing, then runs the tests of one tier, which is the quick one unless `--long` or `--nightly`
- * comes first. Whoever names files gets these, of any tier. All other arguments go to jest.
+ * `npm test`: installs and builds what is missing, then runs the tests of one tier, which is the quick one unless `--long`, `--alone` or
+ * `--nightly` comes first. Whoever names files gets these, of any tier. All other arguments go to jest.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { ROOT, become, prepare } from './prepare.mjs';
 const QUICK_FOLDERS = ['linear', 'tidy', 'trace', 'unit'];
 
 const given = process.argv.slice(2);
-const tier = { '--long': 'long', '--nightly': 'nightly' }[given[0]] ?? 'quick';
+const tier = { '--long': 'long', '--alone': 'alone', '--nightly': 'nightly' }[given[0]] ?? 'quick';
 const args = tier === 'quick' ? given : given.slice(1);
 
 await prepare();
@@ -40,5 +40,6 @@ async function files() {
 function tierOf(path) {
   const folders = path.split(/[/\\]/).slice(0, -1);
   if (folders.includes('nightly')) return 'nightly';
+  if (folders.includes('alone')) return 'alone';
   return QUICK_FOLDERS.includes(folders[0]) ? 'quick' : 'long';
 }

@@ -1,25 +1,26 @@
 /**
  * Goal: honest overload ends in waiting and refusals (R14). No role ends, memory stays within the budget, a lease that
  * is renewed lives, the leaders stay, a refusal has no effect, and the cluster serves afterwards. Method: real processes
- * with a heap of 512 MiB get bursts far beyond what they can hold. Nothing here needs a fast machine.
+ * with a heap of 512 MiB get bursts far beyond what they can hold. The test needs no fast machine, but it runs
+ * alone: beside the start of another cluster, a leader may get no processor for 300 ms, and is then rightly replaced.
  */
 import { connect as connectHttp2 } from 'node:http2';
 import type { ClientHttp2Session } from 'node:http2';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import type { Member } from '../../services/local/cluster.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import { connect } from '../../shared/client/index.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import { framed } from '../../shared/rpc/server/output.ts';
-import * as etcd from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { Protocol } from '../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposeRequest, ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { codeNumber } from '../../shared/wire/status.ts';
-import { LoadConnection } from '../bench/load-connection.ts';
-import type { Failure, Request } from '../bench/load-connection.ts';
-import { usageOf } from '../bench/resources.ts';
-import { Harness, built, eventually } from '../support/cluster.ts';
+import type { Member } from '../../../services/local/cluster.ts';
+import { clientHeader } from '../../../shared/client/client.ts';
+import { connect } from '../../../shared/client/index.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
+import { framed } from '../../../shared/rpc/server/output.ts';
+import * as etcd from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
+import { ProposeRequest, ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeNumber } from '../../../shared/wire/status.ts';
+import { LoadConnection } from '../../bench/load-connection.ts';
+import type { Failure, Request } from '../../bench/load-connection.ts';
+import { usageOf } from '../../bench/resources.ts';
+import { Harness, built, eventually } from '../../support/cluster.ts';
 
 const MIB = 1024 * 1024;
 const HEAP_MIB = 512;
