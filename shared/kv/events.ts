@@ -103,7 +103,7 @@ export class Events {
     return event;
   }
 
-  /** The value of an event that the index names, valid until the next read. It ends the row, so nothing needs to be decoded. */
+  /** Returns the value of an event, which is valid only until the next read. The value is the last part of its row, so nothing is decoded. */
   lendValue(state: KeyState): Uint8Array {
     const row = this.#rows.get(this.#keyAt(state), true);
     if (row === undefined) throw this.missing(state);

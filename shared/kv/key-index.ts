@@ -7,6 +7,7 @@
  * is asked first. A hint may be wrong, and then the tree decides.
  */
 import { BTree } from '../base/btree.ts';
+import { hash32 } from '../paxos/hash.ts';
 import { compareKeys } from './bounds.ts';
 import type { KeyRange } from './bounds.ts';
 import type { KeyState, Place } from './events.ts';
@@ -126,11 +127,9 @@ export class KeyIndex {
     return entry;
   }
 
-  /** This is FNV-1a. Keys that are chosen to collide cost no more than a search of the tree. */
+  /** The hash needs no secret seed, because keys that are chosen to collide cost only a search of the tree. */
   #hashOf(key: string): number {
-    let hash = 0;
-    for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
-    return (hash ^ (hash >>> 16)) & (this.#hints.length - 1);
+    return hash32(key) & (this.#hints.length - 1);
   }
 
   #allocate(): void {

@@ -97,7 +97,7 @@ export class Reader {
     return this.#generation.events.require(state);
   }
 
-  /** Only the value of that event, for a caller that is done with it before the next read. */
+  /** Returns the value of a state which this reader has found. The value is not copied, and is valid only until the next read. */
   lendValue(state: KeyState): Uint8Array {
     this.#requireReadable();
     return this.#generation.events.lendValue(state);

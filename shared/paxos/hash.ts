@@ -1,6 +1,6 @@
 /**
- * FNV-1a over the UTF-16 units of a string. Used to distribute logs among proposers and to summarise which logs a proposer leads. Safety
- * does not depend on it.
+ * FNV-1a over the UTF-16 units of a string. It distributes logs among proposers, summarises which logs a proposer leads, and places the
+ * hints of a store's index. Safety does not depend on it.
  */
 export function hash32(text: string): number {
   let hash = 0x811c9dc5;

@@ -24,6 +24,7 @@ export function isIntact(key: Uint8Array, sealed: Uint8Array): boolean {
   return sealed.length >= CHECKSUM_BYTES && checksumIn(key, sealed) === checksumOf(key, unseal(sealed));
 }
 
+/** Computes the checksum of a value, while `checksumIn` reads the one that is stored. */
 export function checksumOf(key: Uint8Array, value: Uint8Array): number {
   return crc32(value, seedOf(key));
 }

@@ -33,7 +33,7 @@ export type Sender = Pick<Call, 'source' | 'isCancelled'>;
 export type Answering<T> = (result: Result, reader: Reader) => T | Promise<T>;
 
 const IN_FLIGHT_MAX = 8;
-/** Requests wait for the command before theirs until they weigh this much, or it was sent this long ago. */
+/** Requests stop waiting once they weigh this much. Each wait, for the previous command or for its clients, lasts at most this long. */
 const GATHERED = { weight: LIMITS.batchBytesMax / 4, ms: 20 };
 /** A command with this many requests is a sign of load, under which larger commands are worth a short wait. */
 const BUSY_REQUESTS = 8;
