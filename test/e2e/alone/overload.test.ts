@@ -1,16 +1,22 @@
 /**
  * Goal: honest overload ends in waiting and refusals (R14). No role ends, memory stays within the budget, a lease that
  * is renewed lives, the leaders stay, a refusal has no effect, and the cluster serves afterwards. Method: real processes
- * with a heap of 512 MiB get bursts far beyond what they can hold. The test needs no fast machine, but it runs
- * alone: beside the start of another cluster, a leader may get no processor for 300 ms, and is then rightly replaced.
+ * with a heap of 512 MiB get bursts far beyond what they can hold.
+ *
+ * A saturated machine may give a proposer no processor for 300 ms, and by default it is then rightly replaced. So the
+ * proposers here wait longer for each other, and the default is checked against processor time: no turn of a proposer's
+ * event loop may work for so long that its next heartbeat would come too late.
  */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import type { ClientHttp2Session } from 'node:http2';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Member } from '../../../services/local/cluster.ts';
 import { clientHeader } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
+import { PROPOSER_DEFAULTS } from '../../../shared/paxos/proposer/context.ts';
 import { framed } from '../../../shared/rpc/server/output.ts';
 import * as etcd from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -20,7 +26,7 @@ import { codeNumber } from '../../../shared/wire/status.ts';
 import { LoadConnection } from '../../bench/load-connection.ts';
 import type { Failure, Request } from '../../bench/load-connection.ts';
 import { usageOf } from '../../bench/resources.ts';
-import { Harness, built, eventually } from '../../support/cluster.ts';
+import { Harness, ROOT, built, eventually, main, scratch } from '../../support/cluster.ts';
 
 const MIB = 1024 * 1024;
 const HEAP_MIB = 512;
@@ -36,6 +42,14 @@ const REFUSED = codeNumber('RESOURCE_EXHAUSTED');
 const LATE = [codeNumber('DEADLINE_EXCEEDED'), codeNumber('UNAVAILABLE')];
 const LOG = 'bulk';
 const LARGE = Buffer.alloc(MIB, 1);
+const TURN_MS_MAX = PROPOSER_DEFAULTS.silenceMsMin - PROPOSER_DEFAULTS.heartbeatMs;
+const PROPOSER_ARGUMENTS = [
+  '--import',
+  join(ROOT, 'test/support/long-turns.mjs'),
+  main('proposer'),
+  '--peer-silence-min',
+  '3s',
+];
 
 let harness: Harness;
 let client: SynodClient;
@@ -44,6 +58,8 @@ let leader: string;
 let leaders: unknown;
 let lease: RenewedLease;
 let gauges: Gauges;
+const folder = scratch();
+const longTurnsFile = join(folder.path, 'long-turns');
 const sessions: ClientHttp2Session[] = [];
 
 function requestOf<Req>(method: { path: string; requestSerialize: (request: Req) => Buffer }, request: Req): Request {
@@ -219,7 +235,15 @@ async function serve(): Promise<unknown> {
 beforeAll(async () => {
   await built();
   harness = await Harness.start({
-    env: { NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB} --max-semi-space-size=16` },
+    roleCommand: (role) => ({
+      command: process.execPath,
+      arguments: role === 'proposer' ? PROPOSER_ARGUMENTS : [main(role)],
+    }),
+    env: {
+      NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB} --max-semi-space-size=16`,
+      LONG_TURNS_FILE: longTurnsFile,
+      LONG_TURNS_MS: String(TURN_MS_MAX),
+    },
   });
   const { cluster } = harness;
   store = harness.member('learner', 1).etcd as string;
@@ -235,6 +259,8 @@ beforeAll(async () => {
   const grant = { ID: 0n, TTL: BigInt(LEASE_SECONDS) };
   lease = new RenewedLease((await harness.at(store).unary(etcd.LeaseService.leaseGrant, grant, PATIENT)).ID);
   gauges = new Gauges();
+  // Loading the program is one long turn, before the proposer leads anything.
+  writeFileSync(longTurnsFile, '');
 });
 
 afterEach(async () => {
@@ -246,8 +272,11 @@ afterEach(async () => {
   leaders = await serve();
   const beyondBudget = [...gauges.peaks].filter(([, part]) => part > 1);
   gauges.peaks.clear();
-  expect({ beyondBudget, leaders, isLeaseAlive: await lease.isAlive() }).toEqual({
+  const longTurns = readFileSync(longTurnsFile, 'utf8');
+  writeFileSync(longTurnsFile, '');
+  expect({ beyondBudget, longTurns, leaders, isLeaseAlive: await lease.isAlive() }).toEqual({
     beyondBudget: [],
+    longTurns: '',
     leaders: before,
     isLeaseAlive: true,
   });
@@ -256,6 +285,7 @@ afterEach(async () => {
 afterAll(async () => {
   for (const each of [gauges, lease, client]) (each as typeof each | undefined)?.close();
   await (harness as Harness | undefined)?.stop();
+  folder.remove();
 });
 
 test('the shares of each role add up to its budget', async () => {
