@@ -27,8 +27,8 @@ export interface ReplayOptions {
   readonly onRead?: (bytes: number) => void;
 }
 
-/** What is applied is saved when it takes this much memory. */
-const UNSAVED_BYTES = 16 * 1024 * 1024;
+/** A save begins when this much is applied, and the replay waits for it only when as much again has been applied meanwhile. */
+const UNSAVED_BYTES = 8 * 1024 * 1024;
 
 export class Replay {
   /** Of the logs that came as rows. */
@@ -40,6 +40,7 @@ export class Replay {
   readonly #options: ReplayOptions;
   /** Logs with entries that follow nothing, and the first file with such. */
   readonly #loose = new Map<string, string>();
+  #saving: Promise<void> | undefined;
 
   constructor(catalog: Catalog, store: Replica, options: ReplayOptions) {
     this.#catalog = catalog;
@@ -138,7 +139,12 @@ export class Replay {
   }
 
   async #saveIfMuch(): Promise<void> {
-    if (this.#store.unsavedBytes >= UNSAVED_BYTES) await this.#store.save();
+    const store = this.#store;
+    if (store.unsavedBytes >= 2 * UNSAVED_BYTES) await this.#saving;
+    if (this.#saving !== undefined || store.unsavedBytes < UNSAVED_BYTES) return;
+    this.#saving = store.save().then(() => (this.#saving = undefined));
+    // The replica keeps a failure, and throws it again at its next use.
+    this.#saving.catch(() => undefined);
   }
 
   #nextOf(log: string): number {

@@ -8,6 +8,7 @@
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
+import { encoded } from '../wire/encoded.ts';
 import { SnapshotRecord } from '../wire/gen-store/synod/store/v1/snapshot.ts';
 
 export const SNAPSHOT_VERSION = 1;
@@ -24,7 +25,7 @@ const LENGTH_BYTES_MAX = 4;
 export type Recorded = NonNullable<SnapshotRecord['record']>;
 
 export function writeRecord(to: ByteWriter, record: Recorded): void {
-  const bytes = SnapshotRecord.encode({ record }).finish();
+  const bytes = encoded(SnapshotRecord, { record });
   to.varint(bytes.length).raw(bytes);
 }
 

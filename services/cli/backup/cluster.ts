@@ -17,7 +17,7 @@ import { EXIT, nothingDone } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { RestoreOptions } from '../restore/plan.ts';
-import { copyRows, writeCluster } from '../restore/write.ts';
+import { copyRows, finishReopened, writeCluster } from '../restore/write.ts';
 import type { Fill, Filled } from '../restore/write.ts';
 
 export async function restoreAsCluster(
@@ -35,16 +35,24 @@ export async function restoreAsCluster(
   const way = await wayTo(catalog, question.point, await logOfStore(catalog, question));
   const reached = question.point === 'newest' ? new Map<string, number>() : await reachedRevisions(catalog, io.signal);
   let found = { time: '', logs: {}, revisions: {} };
-  const fill: Fill = (folder, identity) =>
-    rebuild(catalog, { ...question, ...way, into: { folder, identity } }, async ({ store, point }) => {
-      const filled = await contentsOf(store);
-      if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
-        throw new SynodError('OUT_OF_RANGE', 'the store was deleted right after that revision: use --into-store');
-      const stores = [...filled.ends.keys()].filter(isStoreLog);
-      const revisions = Object.fromEntries(stores.map((log) => [log, store.storeRevision(log)]));
-      found = { time: isoTime(point.time), logs: Object.fromEntries(filled.ends), revisions };
-      return { ...filled, reached };
-    });
+  const fill: Fill = async (folder, identity, finish) => {
+    const contents = await rebuild(
+      catalog,
+      { ...question, ...way, into: { folder, identity } },
+      async ({ store, point }) => {
+        const filled = { ...(await contentsOf(store)), reached };
+        if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
+          throw new SynodError('OUT_OF_RANGE', 'the store was deleted right after that revision: use --into-store');
+        const stores = [...filled.ends.keys()].filter(isStoreLog);
+        const revisions = Object.fromEntries(stores.map((log) => [log, store.storeRevision(log)]));
+        found = { time: isoTime(point.time), logs: Object.fromEntries(filled.ends), revisions };
+        if (way.upTo === undefined) await finish(store, filled);
+        return filled;
+      },
+    );
+    // A store that was stopped at a revision takes no further command.
+    if (way.upTo !== undefined) await finishReopened(folder, identity, finish, contents);
+  };
   await writeCluster(plan, fill, learner, io).catch((error: unknown) => {
     throw io.signal.aborted ? nothingDone() : error;
   });

@@ -28,7 +28,6 @@ import {
 import { isLimit } from '../../../shared/machine/retention.ts';
 import type { Retention } from '../../../shared/machine/retention.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
-import type { Disks, Remembered } from '../../../shared/membership/introduction.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { diskErrorText } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
@@ -63,8 +62,22 @@ export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted'> {
   readonly reached?: ReadonlyMap<string, number>;
 }
 
-/** Makes the learner's replica in its empty folder, puts the logs into it, and closes it. */
-export type Fill = (folder: string, identity: ReplicaIdentity) => Promise<Filled>;
+/** Writes the acceptors, and the last commands of the restore. The replica must have Synod's own state machines, and take commands. */
+type Finish = (store: Replica, filled: Filled) => Promise<void>;
+
+/** Makes the learner's replica in its empty folder, puts the logs into it, calls `finish`, and closes it. */
+export type Fill = (folder: string, identity: ReplicaIdentity, finish: Finish) => Promise<void>;
+
+/** Opens a replica again, if it was opened in a way that `finish` cannot use. Each store must then build its index again. */
+export async function finishReopened(
+  folder: string,
+  identity: ReplicaIdentity,
+  finish: Finish,
+  filled: Filled,
+): Promise<void> {
+  const machineOf = machinesByLog(MACHINES);
+  await fillAndClose(await openReplica({ folder, identity, machineOf }), (store) => finish(store, filled));
+}
 
 /**
  * Makes the folders of all acceptors and of the learner. Every folder is held until all is done, so that nobody else writes or starts
@@ -114,18 +127,23 @@ export function undoCluster(folders: readonly string[]): string | undefined {
 async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> {
   const folders = foldersOf(plan, learner);
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
-  const source = await fill(folders.learner, identity);
-  const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
-  const incarnation = randomBytes(8).toString('hex');
-  const remembered = new Map<number, Remembered>();
-  const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(source.ends)), source.relisted));
-  for (const [id, folder] of folders.acceptors) {
-    const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
-    const disk = await openFolder(folder);
-    const record = await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation });
-    remembered.set(id, record);
-  }
-  await finishLearner(folders.learner, identity, { disks, remembered }, source);
+  await fill(folders.learner, identity, async (store, filled) => {
+    const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
+    const incarnation = randomBytes(8).toString('hex');
+    const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(filled.ends)), filled.relisted));
+    // The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew.
+    store.known.keepRoster(disks);
+    for (const [id, folder] of folders.acceptors) {
+      const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
+      const disk = await openFolder(folder);
+      store.known.remember(id, await writeRestored(disk, { owner, disks, ends, ended: filled.ended, incarnation }));
+    }
+    skipRevisions(store, filled.ends, filled.reached);
+    dropLimitCommands(store, filled.ends);
+    writeList(store, filled.relisted);
+    markRestored(store, plan.cluster);
+    await store.save();
+  });
   if (isLocal(plan, learner)) writeClusterFile(plan);
 }
 
@@ -135,28 +153,9 @@ export function isLocal({ cluster, acceptors, quorum }: Plan, learner: number): 
   return LOCAL_ID.test(cluster) && acceptors.every((id, at) => id === at + 1);
 }
 
-/** The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew. */
-async function finishLearner(
-  folder: string,
-  identity: ReplicaIdentity,
-  { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
-  { ends, relisted, reached }: Filled,
-): Promise<void> {
-  const machineOf = machinesByLog(MACHINES);
-  await fillAndClose(await openReplica({ folder, identity, machineOf }), async (store) => {
-    store.known.keepRoster(disks);
-    for (const [id, memory] of remembered) store.known.remember(id, memory);
-    skipRevisions(store, ends, reached);
-    dropLimitCommands(store, ends);
-    writeList(store, relisted);
-    markRestored(store, identity.cluster);
-    await store.save();
-  });
-}
-
 /** Takes the logs of another learner. The copies are compared without state machines, as the source is read. */
 export function copying(source: Source): Fill {
-  return async (folder, identity) => {
+  return async (folder, identity, finish) => {
     await fillAndClose(await openReplica({ folder, identity }), async (store) => {
       for (const [log, end] of source.ends)
         try {
@@ -173,7 +172,7 @@ export function copying(source: Source): Fill {
           );
         }
     });
-    return source;
+    await finishReopened(folder, identity, finish, source);
   };
 }
 

@@ -1,6 +1,7 @@
 /** What brings keys back to what they were: two lists in the order of their keys, compared as they pass. */
 import { bytesEqual, compareBytes } from '../../../shared/base/batch.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { encoded } from '../../../shared/wire/encoded.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 
@@ -68,7 +69,7 @@ async function* differencesOf(
 
 /** With copies: a view would keep the whole page that it came in. */
 function differenceOf(key: Uint8Array, past: KeyValue | undefined, present: KeyValue | undefined): Difference {
-  const copyOf = (kv: KeyValue): KeyValue => KeyValue.decode(KeyValue.encode(kv).finish());
+  const copyOf = (kv: KeyValue): KeyValue => KeyValue.decode(encoded(KeyValue, kv));
   return { key: Buffer.from(key), past: past && copyOf(past), present: present && copyOf(present) };
 }
 

@@ -7,6 +7,7 @@ import { BCRYPT_COST, bcryptCostOf } from '../../../../shared/kv/passwords.ts';
 import { ROOT } from '../../../../shared/kv/users.ts';
 import type { Recorded } from '../../../../shared/kv/snapshot.ts';
 import { sortByBytes } from '../../../../shared/kv/users.ts';
+import { encoded } from '../../../../shared/wire/encoded.ts';
 import { Role, User } from '../../../../shared/wire/gen-store/etcd/auth.ts';
 import { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { SnapshotLease } from '../../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
@@ -89,7 +90,7 @@ class State {
         // Its lease has ended, and the store was about to delete it. etcd would keep it for ever.
         if (value.lease !== 0n && !this.#leases.has(idKey(value.lease))) return;
         // Keys may share a revision. Nobody can watch it any more, so their order in it does not matter.
-        return keys.add(nameOf(revisionBytes(value.modRevision, this.#keys++)), KeyValue.encode(value).finish());
+        return keys.add(nameOf(revisionBytes(value.modRevision, this.#keys++)), encoded(KeyValue, value));
     }
   }
 
