@@ -41,8 +41,12 @@ export function sumOf(value: Uint8Array): number {
 }
 
 function wordAt(value: Uint8Array, at: number): number {
-  const [a, b, c, d] = [value[at], value[at + 1], value[at + 2], value[at + 3]] as [number, number, number, number];
-  return a | (b << 8) | (c << 16) | (d << 24);
+  return (
+    (value[at] as number) |
+    ((value[at + 1] as number) << 8) |
+    ((value[at + 2] as number) << 16) |
+    ((value[at + 3] as number) << 24)
+  );
 }
 
 /** The bytes behind the last whole word, and the lowest byte of the length. */
