@@ -11,6 +11,7 @@ import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { decodeJson, encodeJson } from '../machine/json.ts';
+import { isWriteFailure } from '../replica/disk.ts';
 import type { CopyPart } from '../replica/parts.ts';
 import { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
 import type { Target } from './target.ts';
@@ -109,9 +110,10 @@ export async function readIndex(target: Target, name: string, cluster: string | 
   return index as Index;
 }
 
-/** Whether the error is about the file itself, so that to read it again would not help. */
+/** Whether the error is about the file itself, so that to read it again would not help. A replay may also fail to write what it has read. */
 export function isLost(error: unknown): error is SynodError {
-  return error instanceof SynodError && (error.code === 'DATA_LOSS' || error.code === 'NOT_FOUND');
+  if (!(error instanceof SynodError) || isWriteFailure(error)) return false;
+  return error.code === 'DATA_LOSS' || error.code === 'NOT_FOUND';
 }
 
 /** Whether a write has failed for lack of space. */

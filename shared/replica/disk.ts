@@ -55,3 +55,11 @@ export interface RowDisk extends DiskView {
    */
   shrink(pause: () => Promise<void>): Promise<void>;
 }
+
+/** The disk did not take a transaction. This says nothing against the rows that were to be written. */
+export class WriteFailure extends Error {}
+
+/** Whether this error, or one of its causes, is a `WriteFailure`. */
+export function isWriteFailure(error: unknown): boolean {
+  return error instanceof WriteFailure || (error instanceof Error && isWriteFailure(error.cause));
+}

@@ -4,6 +4,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -15,6 +17,8 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 
 /** One opens a session, the other holds the command. */
 const ENTRIES = 2;
+/** A restore waits for a save when this much is unsaved. */
+export const UNSAVED_BYTES = 16 * 1024 * 1024;
 
 /** Where the logs end after `skipRevisions`. */
 export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string, number> {
@@ -22,11 +26,11 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
 }
 
 /** `ends` says where the logs end now. For `reached`, see `Filled`. */
-export function skipRevisions(
+export async function skipRevisions(
   store: Replica,
   ends: ReadonlyMap<string, number>,
   reached?: ReadonlyMap<string, number>,
-): void {
+): Promise<void> {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
     const revision = store.storeRevision(log);
@@ -35,7 +39,9 @@ export function skipRevisions(
       ...(later === undefined ? [] : [encodeRequest({ request: { $case: 'begin', value: BigInt(later) } })]),
       encodeRequest({ request: { $case: 'skipRevisions', value: {} } }),
     ];
-    appendCommands(store, log, first, [encodeCommand({ unixMs: BigInt(Date.now()) }, requests)]);
+    // This command converts a store of an earlier release, which writes all of its history again.
+    for (const _pause of appending(store, log, first, [encodeCommand({ unixMs: BigInt(Date.now()) }, requests)]))
+      if (store.unsavedBytes >= UNSAVED_BYTES) await store.save();
     if (store.storeRevision(log) <= revision)
       throw new SynodError('INTERNAL', `the store of log "${log}" is still at revision ${revision}`, 'none');
   }
@@ -48,6 +54,10 @@ export function restoreBallot(): Ballot {
 
 /** Opens a session in slot `first`, and applies one command in each slot after it. */
 export function appendCommands(store: Replica, log: string, first: number, payloads: readonly Uint8Array[]): void {
+  atOnce(appending(store, log, first, payloads));
+}
+
+function* appending(store: Replica, log: string, first: number, payloads: readonly Uint8Array[]): Steps<void> {
   const ballot = restoreBallot();
   const client = newId();
   const entries = [
@@ -57,5 +67,5 @@ export function appendCommands(store: Replica, log: string, first: number, paylo
     ),
   ];
   for (const [at, entry] of entries.entries())
-    for (const _pause of store.apply({ log, first: first + at, ballot, batch: Batch.of([entry]) }));
+    yield* store.apply({ log, first: first + at, ballot, batch: Batch.of([entry]) });
 }

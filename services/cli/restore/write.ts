@@ -35,7 +35,7 @@ import { isIncomplete, makeFolder, replaceFile } from '../../../shared/process/f
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../../shared/process/folder-lock.ts';
 import { fillAndClose } from '../../../shared/replica/lmdb/fill.ts';
-import { WriteFailure } from '../../../shared/replica/lmdb/disk.ts';
+import { isWriteFailure } from '../../../shared/replica/disk.ts';
 import { asLeftOut, openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
@@ -46,7 +46,7 @@ import { endsAfterMarking, markRestored } from './mark.ts';
 import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
-import { endsAfterSkipping, skipRevisions } from './revisions.ts';
+import { endsAfterSkipping, skipRevisions, UNSAVED_BYTES } from './revisions.ts';
 import type { Source } from './source.ts';
 import { shellName } from '../../../shared/ops/text.ts';
 
@@ -54,7 +54,6 @@ import { shellName } from '../../../shared/ops/text.ts';
 const LOCAL_ID = /^[0-9a-f]{32}$/;
 const CLUSTER_FILE = 'cluster.json';
 const PART_BYTES = 1024 * 1024;
-const UNSAVED_BYTES = 16 * PART_BYTES;
 
 /** What the learner of the new cluster holds. */
 export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted'> {
@@ -68,7 +67,7 @@ type Finish = (store: Replica, filled: Filled) => Promise<void>;
 /** Makes the learner's replica in its empty folder, puts the logs into it, calls `finish`, and closes it. */
 export type Fill = (folder: string, identity: ReplicaIdentity, finish: Finish) => Promise<void>;
 
-/** Opens a replica again, if it was opened in a way that `finish` cannot use. Each store must then build its index again. */
+/** Calls `finish` for a replica that was filled without state machines, or only up to a revision. Each store must build its index again. */
 export async function finishReopened(
   folder: string,
   identity: ReplicaIdentity,
@@ -138,7 +137,7 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
       const disk = await openFolder(folder);
       store.known.remember(id, await writeRestored(disk, { owner, disks, ends, ended: filled.ended, incarnation }));
     }
-    skipRevisions(store, filled.ends, filled.reached);
+    await skipRevisions(store, filled.ends, filled.reached);
     dropLimitCommands(store, filled.ends);
     writeList(store, filled.relisted);
     markRestored(store, plan.cluster);
@@ -162,7 +161,7 @@ export function copying(source: Source): Fill {
           await copyLog(source, store, log, end);
         } catch (error) {
           // Leaving the log out would lose it, and would not repair the new disk.
-          if (isOfNewDisk(error)) throw error;
+          if (isWriteFailure(error)) throw error;
           const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellName(asLeftOut(log))}`;
           throw new SynodError(
             'DATA_LOSS',
@@ -174,10 +173,6 @@ export function copying(source: Source): Fill {
     });
     await finishReopened(folder, identity, finish, source);
   };
-}
-
-function isOfNewDisk(error: unknown): boolean {
-  return error instanceof WriteFailure || (error instanceof Error && isOfNewDisk(error.cause));
 }
 
 /**

@@ -13,6 +13,7 @@ import { messageOf, SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { diskErrorText, fullText, spaceIn, spaceText } from '../../process/disk-error.ts';
 import { ReplicaDamage } from '../damage.ts';
+import { WriteFailure } from '../disk.ts';
 import type { Change, DiskSnapshot, FileUse, RowDisk, Space } from '../disk.ts';
 import { keys } from '../keys.ts';
 import { DataFile, reasonOf } from './data-file.ts';
@@ -46,9 +47,6 @@ const DAMAGE_CODES = [-30_797, -30_796, -30_779];
 const BAD_TXN = -30_782;
 const DAMAGE_HINT =
   '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data folder away';
-
-/** The disk did not take a transaction. This says nothing against the rows that were to be written. */
-export class WriteFailure extends Error {}
 
 export class LmdbDisk implements RowDisk {
   readonly #options: LmdbDiskOptions;

@@ -18,10 +18,14 @@ import type { Point } from '../../../shared/backup/route.ts';
 import { withStoreAt } from '../../../shared/backup/store-at.ts';
 import { openTarget } from '../../../shared/backup/target.ts';
 import type { Target } from '../../../shared/backup/target.ts';
+import { verify } from '../../../shared/backup/verify.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
+import { WriteFailure } from '../../../shared/replica/disk.ts';
+import { LmdbDisk } from '../../../shared/replica/lmdb/disk.ts';
 import { readReplica } from '../../../shared/replica/lmdb/open.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
+import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { BEGIN, Followed, putOf, STORE } from '../../support/followed.ts';
 import { synodctl } from '../../support/synodctl.ts';
 
@@ -82,6 +86,42 @@ async function write(...keys: string[]): Promise<number[]> {
 }
 
 const fileOf = (number: number): string => readdirSync(folder).find((name) => Number(name.split('-')[0]) === number)!;
+
+describe.each(['segment', 'snapshot'])('the replay of a large %s', (kind) => {
+  const KEYS = 40;
+
+  beforeEach(async () => {
+    for (let at = 0; at < KEYS; at++) {
+      const value = PutRequest.fromPartial({ key: Buffer.from(`large/${at}`), value: Buffer.alloc(1_000_000) });
+      cluster.command({ requests: [{ request: { $case: 'put', value } }] });
+    }
+    if (kind === 'snapshot') {
+      folder = join(root, 'later');
+      target = await openTarget(folder);
+      follower = cluster.follower(target);
+    }
+    await cluster.rounds(follower, 2);
+  });
+
+  test('is saved in parts', async () => {
+    const commit = jest.spyOn(LmdbDisk.prototype, 'commit');
+    expect((await keysAt('newest')).split(' ')).toHaveLength(KEYS + 1);
+    const sizes = commit.mock.calls.map(([changes]) =>
+      changes.reduce((sum, { value }) => sum + (value?.length ?? 0), 0),
+    );
+    expect(Math.max(...sizes)).toBeLessThan(20_000_000);
+  });
+
+  test('does not blame the backup for a full disk', async () => {
+    const { commit } = LmdbDisk.prototype;
+    jest.spyOn(LmdbDisk.prototype, 'commit').mockImplementation(function (this: LmdbDisk, changes) {
+      const isLarge = changes.some(({ value }) => (value?.length ?? 0) >= 1_000_000);
+      return isLarge ? Promise.reject(new WriteFailure('the disk is full')) : commit.call(this, changes);
+    });
+    await expect(keysAt('newest')).rejects.toThrow(/could not be written: the disk is full$/);
+    await expect(verify(await readCatalog(target), { scratch: root })).rejects.toThrow('the disk is full');
+  });
+});
 
 describe('points', () => {
   test('each revision can be asked for, also within a command, and within a batch', async () => {

@@ -2,9 +2,10 @@
  * Goal: the first command of the present version converts an old store in the same way at every learner, whatever interrupts it. Method:
  * replicas in memory, with commands of version 9.
  */
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, jest, test } from '@jest/globals';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
+import { skipRevisions, UNSAVED_BYTES } from '../../../services/cli/restore/revisions.ts';
 import { applyAll, MemoryDisk, openMemoryReplica } from '../../../services/local/embedded/memory-replica.ts';
 import { KINDS } from '../../../shared/replica/keys.ts';
 import { LeaseGrantRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -178,6 +179,22 @@ test('a restore that has reached its revision converts nothing', async () => {
   const replica = await openMemoryReplica(disk, { identity: IDENTITY, upTo: { log: STORE, revision: 1_105 } });
   await applyAll(replica, restOf(replica, ENTRIES));
   expect(contentsOf(await openOn(disk))).toEqual(['a=second', 'b=b']);
+});
+
+test('a restore saves a large conversion in parts', async () => {
+  const disk = new MemoryDisk();
+  const large = Array.from({ length: 40 }, (_, at) => oldCommand(put(`large/${at}`, 'x'.repeat(1_000_000))));
+  const replica = await replicaWith(disk, logOf(...large));
+  const save = replica.save.bind(replica);
+  const sizes: number[] = [];
+  jest.spyOn(replica, 'save').mockImplementation(() => {
+    sizes.push(replica.unsavedBytes);
+    return save();
+  });
+  await skipRevisions(replica, new Map([[STORE, replica.progress(STORE)!.next]]));
+  await replica.save();
+  expect([replica.hasOldStore(STORE), contentsOf(replica).length]).toEqual([false, 40]);
+  expect(Math.max(...sizes)).toBeLessThan(1.5 * UNSAVED_BYTES);
 });
 
 test('only the first check trusts what a load has read', async () => {
