@@ -49,7 +49,7 @@ export class UnsentVotes {
   add(votes: Votes, hasOwnCommand = false): void {
     const { log, first, count, batch } = votes;
     const ownEnd = this.#ownEnds.get(log) ?? 0;
-    if (hasOwnCommand && first >= ownEnd) this.#ownEnds.set(log, first + count);
+    if (hasOwnCommand) this.#ownEnds.set(log, Math.max(ownEnd, first + count));
     this.#votes.push(votes);
     this.#bytes += batch?.bytes.length ?? 0;
     this.#isAwaited ||= hasOwnCommand || first < ownEnd || this.#awaitedLogs.has(log);

@@ -51,6 +51,16 @@ test('a learner’s own command is due at once, and so is a slot below it that i
   ]).toEqual([false, true, true, false, false]);
 });
 
+test('an own command in a batch that begins below the last one makes the slots below its end due', () => {
+  const { isDue } = setUp();
+  expect([isDue(vote(2), true), isDue({ ...vote(2), count: 4 }, true), isDue(vote(4)), isDue(vote(6))]).toEqual([
+    true,
+    true,
+    true,
+    false,
+  ]);
+});
+
 test('votes that have gathered are due when the learner says that it waits', () => {
   const { awaited, unsent } = setUp();
   unsent.add(vote(0));
