@@ -5,6 +5,7 @@
 import { appendFileSync } from 'node:fs';
 
 const { LONG_TURNS_FILE, LONG_TURNS_MS } = process.env;
+if (!LONG_TURNS_FILE || !LONG_TURNS_MS) throw new Error('LONG_TURNS_FILE and LONG_TURNS_MS must be set');
 
 function usedMs() {
   const { user, system } = process.threadCpuUsage();

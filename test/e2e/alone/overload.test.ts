@@ -5,7 +5,8 @@
  *
  * A saturated machine may give a proposer no processor for 300 ms, and by default it is then rightly replaced. So the
  * proposers here wait longer for each other, and the default is checked against processor time: no turn of a proposer's
- * event loop may work for so long that its next heartbeat would come too late.
+ * event loop may work for so long that its next heartbeat would come too late. A heartbeat that is held up for
+ * less than three seconds without such work goes unnoticed.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
