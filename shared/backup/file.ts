@@ -110,7 +110,10 @@ export async function readIndex(target: Target, name: string, cluster: string | 
   return index as Index;
 }
 
-/** Whether the error is about the file itself, so that to read it again would not help. A replay may also fail to write what it has read. */
+/**
+ * Whether the error is about the file itself, so that to read it again would not help. A full disk during a replay is also reported as
+ * DATA_LOSS, but says nothing about the file.
+ */
 export function isLost(error: unknown): error is SynodError {
   if (!(error instanceof SynodError) || isWriteFailure(error)) return false;
   return error.code === 'DATA_LOSS' || error.code === 'NOT_FOUND';

@@ -27,7 +27,7 @@ export interface ReplayOptions {
   readonly onRead?: (bytes: number) => void;
 }
 
-/** A save begins when this much is applied, and the replay waits for it only when as much again has been applied meanwhile. */
+/** A save begins in the background when this much is unsaved. The replay waits for it at twice this amount, which bounds its memory. */
 const UNSAVED_BYTES = 8 * 1024 * 1024;
 
 export class Replay {

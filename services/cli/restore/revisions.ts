@@ -39,7 +39,7 @@ export async function skipRevisions(
       ...(later === undefined ? [] : [encodeRequest({ request: { $case: 'begin', value: BigInt(later) } })]),
       encodeRequest({ request: { $case: 'skipRevisions', value: {} } }),
     ];
-    // This command converts a store of an earlier release, which writes all of its history again.
+    // If the store is of an earlier release, this command converts it, and so writes more than may fit into memory.
     for (const _pause of appending(store, log, first, [encodeCommand({ unixMs: BigInt(Date.now()) }, requests)]))
       if (store.unsavedBytes >= UNSAVED_BYTES) await store.save();
     if (store.storeRevision(log) <= revision)

@@ -1,7 +1,8 @@
 /**
  * Goal: honest overload ends in waiting and refusals (R14). No role ends, memory stays within the budget, a lease that
  * is renewed lives, the leaders stay, a refusal has no effect, and the cluster serves afterwards. Method: real processes
- * with a heap of 512 MiB get bursts far beyond what they can hold.
+ * with a heap of 512 MiB get bursts far beyond what they can hold. The test runs alone, because its bursts
+ * take every core, and would make the tests beside it miss their time limits.
  *
  * A saturated machine may give a proposer no processor for 300 ms, and by default it is then rightly replaced. So the
  * proposers here wait longer for each other, and the default is checked against processor time: no turn of a proposer's
