@@ -34,6 +34,7 @@ const HELP = `synod: one program for every role of a Synod cluster.
   synod console [settings]    serves a web page that shows what a cluster decides, and why
   synod scaler [settings]     on Kubernetes: makes the pods of acceptors the members
   synod may-stop              on Kubernetes: waits until the scaler lets this pod's acceptor stop
+  synod --protocol            prints the protocol number: only builds with the same number run in one cluster
 
 Settings are flags, variables SYNOD_… or a file; each role lists its own with --help.
 
@@ -52,6 +53,9 @@ if (word === '--help' || word === '-h') {
 } else if (word === '--version') {
   const { VERSION } = await load('shared/process/version.js');
   process.stdout.write(`${VERSION}\n`);
+} else if (word === '--protocol') {
+  const { PROTOCOL } = await load('shared/wire/protocol.js');
+  process.stdout.write(`${PROTOCOL}\n`);
 } else if (word === 'start') {
   const { main } = await load('services/local/main.js');
   await main(process.argv.slice(3));

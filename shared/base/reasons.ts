@@ -10,6 +10,7 @@ const SENT = [
   // The caller and the member do not belong together (R7).
   'other-cluster',
   'other-configuration',
+  'other-protocol',
   'other-secret',
   'other-sender',
 

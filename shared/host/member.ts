@@ -299,6 +299,7 @@ export class MemberStream<Message, Req, Res, Frame> {
       frame = read(message);
       from = welcome(frame);
     } catch (error) {
+      if (error instanceof SynodError && error.reason === 'other-protocol') return this.#reject(error);
       const { role, id } = this.#member;
       this.#log.error({ [role]: id, error: messageOf(error) }, 'a message of a member cannot be read and is dropped');
       return;
@@ -323,11 +324,14 @@ export class MemberStream<Message, Req, Res, Frame> {
     const { role, id } = this.#member;
     const isMeant = from.role === role && from.id === id;
     const wrong = isMeant ? this.#options.objection?.(frame) : this.#member.wrongAddress(from);
-    if (wrong === undefined) return true;
+    if (wrong !== undefined) this.#reject(wrong);
+    return wrong === undefined;
+  }
+
+  #reject(why: SynodError): void {
     this.#isWelcome = false;
-    this.#member.fails(wrong);
+    this.#member.fails(why);
     // The member at this address may keep one stream per caller: this one would end the stream that is meant for it.
     this.#stream.startElsewhere();
-    return false;
   }
 }

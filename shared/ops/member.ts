@@ -127,3 +127,8 @@ function isDue(hearer: Said, { role }: Link): boolean {
   // Learners talk regularly only of logs of which they have applied something.
   return hearer.role !== 'learner' || hearer.status.logs > hearer.status.unappliedLogs;
 }
+
+/** The protocol number of a member's build: 0 for a release up to 0.3.0, and undefined if the member does not answer. */
+export function statedProtocol({ said }: Member): number | undefined {
+  return typeof said === 'string' ? undefined : (said.status.header?.protocol ?? 0);
+}

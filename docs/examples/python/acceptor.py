@@ -30,6 +30,8 @@ except ImportError as error:
 
 # The exit code that says: another start will end the same way.
 REFUSED = 78
+# Only members with the same protocol number work together (Header.protocol in common.proto).
+PROTOCOL = 1
 MESSAGE_BYTES_MAX = 4 * 1024 * 1024
 # Frames that wait for one learner. One that is slower is cut off; when it comes back it fetches what it missed.
 FRAMES_MAX = 1_000
@@ -69,7 +71,7 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
         self.args = args
         self.configuration = configuration_id(args.cluster, args.acceptors)
         own = {"cluster": args.cluster, "configuration": self.configuration, "role": common.ROLE_ACCEPTOR, "id": args.id}
-        self.header = common.Header(**own)
+        self.header = common.Header(**own, protocol=PROTOCOL)
         self.roster = Roster(args.id, args.acceptors)
         self.rules = Rules(self.publish, ignore_promise=args.planted == "ignore-promise")
         self.followers = set()
@@ -212,7 +214,7 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
     # ── the door ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
     def welcome(self):
-        return pb.Welcome(acceptor=self.args.id, disk=self.roster.disk, now=self.roster.now)
+        return pb.Welcome(acceptor=self.args.id, disk=self.roster.disk, now=self.roster.now, protocol=PROTOCOL)
 
     async def check_secret(self, context):
         shown = dict(context.invocation_metadata() or ()).get("synod-secret")
@@ -227,6 +229,9 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
             got = f"cluster {header.cluster!r}, configuration {header.configuration.hex()}, {common.Role.Name(header.role)}"
             here = f"cluster {want[0]!r}, configuration {want[1].hex()}, {common.Role.Name(role)}"
             await refuse(context, grpc.StatusCode.FAILED_PRECONDITION, f"the message is of {got}, and this call is for {here}")
+        if header.protocol != PROTOCOL:
+            why = f"the caller has protocol {header.protocol}, and cannot run beside members with protocol {PROTOCOL}"
+            await refuse(context, grpc.StatusCode.FAILED_PRECONDITION, f"{why}: stop all members, and then start them all with the newer build")
         if role == common.ROLE_PROPOSER and len(header.incarnation) != 8:
             await refuse(context, grpc.StatusCode.INVALID_ARGUMENT, "header.incarnation must have 8 bytes")
 

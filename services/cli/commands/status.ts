@@ -25,7 +25,7 @@ import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
-import { answering, isReady, isSame, whoOf } from '../../../shared/ops/member.ts';
+import { answering, isReady, isSame, statedProtocol, whoOf } from '../../../shared/ops/member.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { prospectOfStandbys, STANDBY_WITHOUT_QUORUM, standbyAdvice, standbyNote } from './standbys.ts';
 
@@ -44,6 +44,8 @@ interface MemberRow {
   readonly state: 'ready' | 'not ready' | 'down' | 'missing' | 'not asked' | 'spare' | 'no member';
   readonly uptimeMs: number | null;
   readonly version: string | null;
+  /** Only members with the same number work together. Releases up to 0.3.0 have 0. */
+  readonly protocol: number | null;
   /** Its quorum system; null also for a standby, for a member of another cluster, and for a member that has not moved to the last configuration. */
   readonly quorum: string | null;
   readonly logs: number | null;
@@ -86,7 +88,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     const sheet = new Sheet(context.io);
     sheet.say(summary);
     sheet.say('');
-    const head = ['role', 'address', 'state', 'up', 'logs', 'leads', 'on disk'];
+    const head = ['role', 'address', 'state', 'version', 'up', 'logs', 'leads', 'on disk'];
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [
       ...quorumLines(rows),
@@ -187,6 +189,7 @@ function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRo
   const nothing = {
     uptimeMs: null,
     version: null,
+    protocol: null,
     quorum: null,
     logs: null,
     leads: null,
@@ -203,6 +206,7 @@ function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRo
     state: isReady(said) ? 'ready' : 'not ready',
     uptimeMs: process?.uptimeMs ?? null,
     version: process?.version ?? null,
+    protocol: statedProtocol(member) ?? null,
     quorum: process?.quorum === undefined || process.quorum === '' ? null : process.quorum,
     logs: said.status.logs,
     leads: said.role === 'proposer' ? said.status.led : null,
@@ -374,6 +378,7 @@ function shownMember(row: MemberRow): Row {
       `${role} ${id}`,
       row.address,
       row.state,
+      row.version ?? '–',
       uptimeMs === null ? '–' : ageText(uptimeMs),
       String(logs ?? '–'),
       String(leads ?? '–'),

@@ -2,7 +2,18 @@
 import { toleratedLosses } from '../../paxos/quorum/losses.ts';
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
 import type { RoleName } from '../endpoints.ts';
-import { answering, failsCheck, heardBy, isSame, isUnreachable, linkOf, ofRole, processOf, whoOf } from '../member.ts';
+import {
+  answering,
+  failsCheck,
+  heardBy,
+  isSame,
+  isUnreachable,
+  linkOf,
+  ofRole,
+  processOf,
+  statedProtocol,
+  whoOf,
+} from '../member.ts';
 import type { Member, Who } from '../member.ts';
 import { backupOf, backupProblems } from './backup.ts';
 import { findHolding, limitByLearners, survivedLosses } from './durability.ts';
@@ -161,7 +172,9 @@ function* clusterProblems(
   const versions = members.flatMap(({ said }) =>
     typeof said === 'string' ? [] : (said.status.process?.version ?? []),
   );
-  if (new Set(versions).size > 1) yield { code: 'versions-differ', versions: [...new Set(versions)].sort() };
+  const protocols = [...new Set(members.flatMap((member) => statedProtocol(member) ?? []))].sort((a, b) => a - b);
+  if (protocols.length > 1) yield { code: 'protocols-differ', protocols };
+  else if (new Set(versions).size > 1) yield { code: 'versions-differ', versions: [...new Set(versions)].sort() };
 }
 
 /** Whether no quorum of acceptors hears as many listed learners as trimming needs. Nothing else notices one that DNS has dropped. */

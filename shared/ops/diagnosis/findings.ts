@@ -107,6 +107,7 @@ export type Problem =
   | { readonly code: 'learner-unlisted'; readonly learner: number; readonly why: string }
   | { readonly code: 'peers-unheard'; readonly peers: readonly Who[] }
   | { readonly code: 'journal-filling' }
+  | { readonly code: 'protocols-differ'; readonly protocols: readonly number[] }
   | { readonly code: 'versions-differ'; readonly versions: readonly string[] };
 
 export type Reason = Verdict | Problem;
@@ -139,6 +140,7 @@ const { tickMs } = DEFAULT_TIMING;
 /** Causes come before their effects. */
 export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   'duplicate-id': { severity: 'error' },
+  'protocols-differ': { severity: 'error', isInSummary: true },
   unreachable: { severity: 'error', isInSummary: true },
   'access-denied': { severity: 'error', isInSummary: true },
   'disk-lost': { severity: 'error', isInSummary: true },

@@ -542,6 +542,14 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     en: ['nearly full', `${who.en} has a nearly full journal`, 'See docs/run/alerts.md#synodjournalfull.'],
     zh: ['将满', `${who.zh} 的磁盘日志将满`, '参见 docs/run/alerts.md#synodjournalfull。'],
   }),
+  'protocols-differ': ({ protocols }) => ({
+    en: [
+      'protocols differ',
+      `members with the protocols ${protocols.join(' and ')} refuse one another`,
+      'Stop all members, and then start them all with the newer build.',
+    ],
+    zh: ['协议不同', `协议号为 ${protocols.join('、')} 的成员互相拒绝`, '请停止所有成员，再全部用较新的版本启动。'],
+  }),
   'versions-differ': ({ versions }) => ({
     en: ['versions differ', `members run different versions: ${versions.join(', ')}`],
     zh: ['版本不同', `成员的版本不同：${versions.join('、')}`],

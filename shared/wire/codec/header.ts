@@ -1,6 +1,7 @@
 /** Identifies the caller: the header of every unary request between roles, and of the first frame of every stream (R7). */
 import { SynodError, shortened } from '../../base/errors.ts';
 import type { Header as WireHeader } from '../gen/synod/v1/common.ts';
+import { checkProtocol, PROTOCOL } from '../protocol.ts';
 import { bytesOf, hexOf, INCARNATION_BYTES, member, need, readEnum } from './fields.ts';
 
 export type Role = 'proposer' | 'acceptor' | 'learner' | 'client';
@@ -67,15 +68,17 @@ export function writeHeader(header: Header): WireHeader {
     role: writeRole(role),
     id,
     incarnation: incarnation === undefined ? new Uint8Array(0) : bytesOf(incarnation, INCARNATION_BYTES, 'incarnation'),
+    ...(role !== 'client' && { protocol: PROTOCOL }),
   };
 }
 
-/** Reads the header of a role. A request without a header comes from a client that names nothing. */
+/** Reads the header of a role. Throws FAILED_PRECONDITION for a member with another protocol number. */
 export function readHeader(wire: WireHeader | undefined): Header {
-  const { cluster, configuration, role, id, incarnation } = need(wire, 'header');
+  const { cluster, configuration, role, id, incarnation, protocol } = need(wire, 'header');
   const name = readEnum(ROLES, role, 'header.role');
   if (name === 'client')
     return { cluster, configuration: readConfiguration(configuration), role: name, id, incarnation: undefined };
+  checkProtocol(name, id, protocol);
   const hasIncarnation = name === 'proposer' || (name === 'learner' && incarnation.length > 0);
   return {
     cluster,

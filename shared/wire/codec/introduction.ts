@@ -13,6 +13,7 @@ import type * as wire from '../gen/synod/v1/acceptor.ts';
 import type { IntroduceResponse } from '../gen/synod/v1/acceptor_service.ts';
 import type { Remembered as WireRemembered } from '../gen/synod/v1/common.ts';
 import { RosterRecord } from '../gen/journal/v1/record.ts';
+import { checkProtocol, PROTOCOL } from '../protocol.ts';
 import { bytesOf, hexOf, ID_BYTES, member, need, parse, readPosition, refuse, whole, writeOrNone } from './fields.ts';
 
 /** An acceptor, its disk, its current start, and the newest position in its journal. */
@@ -25,10 +26,12 @@ export interface Welcome extends Remembered {
 
 export function writeWelcome(w: Welcome): wire.Welcome {
   const disk = bytesOf(w.disk, ID_BYTES, 'disk');
-  return { acceptor: w.acceptor, disk, now: writeRemembered(w), roster: writeDisks(w.roster) };
+  return { acceptor: w.acceptor, disk, now: writeRemembered(w), roster: writeDisks(w.roster), protocol: PROTOCOL };
 }
 
 export function readWelcome(w: wire.Welcome): Welcome {
+  // An acceptor of 0.3.0 does not check the number in a hello, so it welcomes members of every later build.
+  checkProtocol('acceptor', w.acceptor, w.protocol);
   return {
     acceptor: member(w.acceptor, 'welcome.acceptor'),
     disk: hexOf(w.disk, ID_BYTES, 'welcome.disk'),

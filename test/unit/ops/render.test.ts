@@ -76,6 +76,7 @@ const EXAMPLES: { readonly [R in Reason as R['code']]: Omit<R, 'code'> } = {
   'backup-empty': {},
   'backup-incomplete': { why },
   'backup-old': { minutes: 7 },
+  'protocols-differ': { protocols: [0, 1] },
   'versions-differ': { versions: ['1', '2'] },
 };
 

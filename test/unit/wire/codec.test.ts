@@ -13,9 +13,10 @@ import { ENDED_TIP } from '../../../shared/paxos/messages.ts';
 import type { AcceptorRecord, FromAcceptor, ToAcceptor, ToLearner } from '../../../shared/paxos/messages.ts';
 import type { PeerMessage } from '../../../shared/paxos/peers.ts';
 import * as acceptor from '../../../shared/wire/codec/acceptor.ts';
-import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
+import { checkHeader, readClientHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import * as introduction from '../../../shared/wire/codec/introduction.ts';
+import { PROTOCOL } from '../../../shared/wire/protocol.ts';
 import * as learner from '../../../shared/wire/codec/learner.ts';
 import type { FromLearner, ToLearnerOrTip } from '../../../shared/wire/codec/learner.ts';
 import * as peers from '../../../shared/wire/codec/peers.ts';
@@ -383,6 +384,16 @@ describe('introductions and hellos', () => {
     expect(acceptor.decodeSessionResponse(acceptor.encodeSessionWelcome(welcome)).welcome).toEqual(welcome);
     const proposer: Header = { ...header, role: 'proposer', incarnation: ballot.incarnation };
     expect(acceptor.decodeSessionRequest(acceptor.encodeSessionHello(proposer)).hello).toEqual(proposer);
+  });
+
+  test.each([undefined, PROTOCOL + 1])('a member with protocol %s is refused with the step to take', (protocol) => {
+    const why = new RegExp(`2 has protocol ${protocol ?? 0}, .* protocol ${PROTOCOL}: stop all members`);
+    const names = { cluster: 'here', configuration: '0011223344556677', id: 2, incarnation: ballot.incarnation };
+    for (const role of ['acceptor', 'proposer', 'learner'] as const)
+      expect(() => readClientHeader({ ...writeHeader({ ...names, role }), protocol })).toThrow(why);
+    const welcome = introduction.writeWelcome({ acceptor: 2, disk: 'ab'.repeat(16), start: 1, draw: 1, position: 0 });
+    expect(() => introduction.readWelcome({ ...welcome, protocol })).toThrow(why);
+    expect(readClientHeader({ ...writeHeader({ ...names, role: 'client' }), protocol }).role).toBe('client');
   });
 
   test('a header of another cluster, configuration or role is refused with both', () => {

@@ -332,6 +332,8 @@ export interface Welcome {
     | undefined;
   /** The complete roster. Learners and proposers keep the first one that they hear (R5). */
   roster: RosterMember[];
+  /** As `Header.protocol`. Proposers and learners do not use an acceptor with another number. */
+  protocol?: number | undefined;
 }
 
 export interface FollowHello {
@@ -2150,7 +2152,7 @@ export const FromAcceptor: MessageFns<FromAcceptor> = {
 };
 
 function createBaseWelcome(): Welcome {
-  return { acceptor: 0, disk: new Uint8Array(0), now: undefined, roster: [] };
+  return { acceptor: 0, disk: new Uint8Array(0), now: undefined, roster: [], protocol: undefined };
 }
 
 export const Welcome: MessageFns<Welcome> = {
@@ -2166,6 +2168,9 @@ export const Welcome: MessageFns<Welcome> = {
     }
     for (const v of message.roster) {
       RosterMember.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.protocol !== undefined) {
+      writer.uint32(40).uint32(message.protocol);
     }
     return writer;
   },
@@ -2213,6 +2218,14 @@ export const Welcome: MessageFns<Welcome> = {
             }
 
             message.roster.push(RosterMember.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.protocol = reader.uint32();
             continue;
           }
         }

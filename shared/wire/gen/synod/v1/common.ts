@@ -125,7 +125,14 @@ export interface Header {
   /** The incarnation of a proposer or a learner: 8 random bytes, new at each start. A learner may leave it empty; other roles do. */
   incarnation: Uint8Array;
   /** The number of that configuration. Absent: the first. A proposer or learner whose hello lacks it cannot follow a change. */
-  configurationNumber?: number | undefined;
+  configurationNumber?:
+    | number
+    | undefined;
+  /**
+   * The protocol number of a member's build, at present 1. A member with another number is refused with FAILED_PRECONDITION.
+   * Releases up to 0.3.0 state none, which counts as 0. A client's number is never checked.
+   */
+  protocol?: number | undefined;
 }
 
 /**
@@ -314,6 +321,7 @@ function createBaseHeader(): Header {
     id: 0,
     incarnation: new Uint8Array(0),
     configurationNumber: undefined,
+    protocol: undefined,
   };
 }
 
@@ -336,6 +344,9 @@ export const Header: MessageFns<Header> = {
     }
     if (message.configurationNumber !== undefined) {
       writer.uint32(48).uint64(message.configurationNumber);
+    }
+    if (message.protocol !== undefined) {
+      writer.uint32(64).uint32(message.protocol);
     }
     return writer;
   },
@@ -399,6 +410,14 @@ export const Header: MessageFns<Header> = {
             }
 
             message.configurationNumber = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.protocol = reader.uint32();
             continue;
           }
         }
