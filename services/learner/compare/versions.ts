@@ -24,6 +24,8 @@ export interface VersionRecords {
   of(learner: number, machine: string): number;
   lacked(learner: number, machine: string): boolean;
   keep(learner: number, machine: string, version: number): void;
+  /** Records that all learners have this version, so that its commands may be in the log. The record never falls. */
+  keepInUse(machine: string, version: number): void;
   forget(learners: readonly number[]): void;
 }
 
@@ -76,6 +78,7 @@ export class Versions {
     const heard = this.#ports.others.filter(({ machines }) => machines.size > 0);
     for (const machine of this.#ports.machines.keys()) {
       const ofAll = this.#ports.directory.isSettled ? this.versionOf(machine) : 1;
+      this.#ports.kept.keepInUse(machine, ofAll);
       for (const { id, machines } of heard) {
         const reached = Math.max(this.#ports.kept.of(id, machine), ofAll);
         this.#ports.kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));

@@ -48,10 +48,14 @@ export class Data {
     lock: FolderLock,
     file: string | undefined,
     full: Full,
-    { folder, log }: { readonly folder?: string; readonly log: DataPorts['log'] },
+    {
+      folder,
+      log,
+      versions,
+    }: { readonly folder?: string; readonly log: DataPorts['log']; readonly versions: KeptVersions },
   ) {
     this.replica = replica;
-    this.versions = new KeptVersions(folder, log);
+    this.versions = versions;
     this.disputed = new KeptList(folder, DISPUTED, log);
     this.#lock = lock;
     this.#file = file;
@@ -69,7 +73,13 @@ export class Data {
     if (rows !== undefined) {
       const replica = await Replica.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
       const noLock = { release: () => Promise.resolve() };
-      return new Data(replica, noLock, undefined, { why: undefined }, { log });
+      return new Data(
+        replica,
+        noLock,
+        undefined,
+        { why: undefined },
+        { log, versions: new KeptVersions(undefined, log) },
+      );
     }
     requireComplete(data);
     await openFolder(data);
@@ -90,6 +100,9 @@ export class Data {
       if (file !== undefined) unwatch = watchFile(file, onGone);
     };
     try {
+      // This comes first, because opening the replica writes to it.
+      const versions = new KeptVersions(data, log);
+      versions.requireKnownCommands();
       const onUnnamed = (number: number): void => {
         const what = `log number ${number} of the learner's replica is damaged, and even its name cannot be read`;
         log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
@@ -109,6 +122,7 @@ export class Data {
       return new Data(replica, { release: () => lock.release().finally(() => unwatch()) }, file, full, {
         folder: data,
         log,
+        versions,
       });
     } catch (error) {
       await lock.release();

@@ -134,6 +134,23 @@ test('a version is not kept for a learner that may still go back, or that went b
   expect(await run({ 2: 2, 3: 0 })).toBe(1);
 });
 
+test.each([[[2, 3]], [[]]])(
+  'a version that was in use with the other learners %j bars an older build for ever',
+  async (others) => {
+    const start = async (version: number): Promise<void> => {
+      const { peers, kept } = learner(others);
+      for (const link of peers.links) link.machines = new Map([[STORE_MACHINE, version]]);
+      peers.versions.keep();
+      await kept.close();
+    };
+    await start(11);
+    await start(10);
+    const kept = new KeptVersions(folder, silentLog);
+    expect(() => kept.requireKnownCommands()).toThrow('commands of version 11 for its stores');
+    expect([...kept.learners]).toEqual(others);
+  },
+);
+
 test('after a restart, a learner that DNS does not list holds the version back until it is forgotten', async () => {
   const versionWithout3 = (): number => {
     const { peers } = learner([2], false);
