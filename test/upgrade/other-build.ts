@@ -1,0 +1,45 @@
+/** Makes other builds of the roles from the present sources, as earlier and later releases might be. */
+import { symlinkSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { build } from 'esbuild';
+import type { Plugin } from 'esbuild';
+import { ROOT } from '../support/cluster.ts';
+
+/** A replacement in one source file. */
+export type Edit = readonly [file: string, from: RegExp, to: string];
+
+/** Writes `folder/services/ROLE/main.mjs` for each role. Throws if an edit finds nothing to replace. */
+export async function buildWith(folder: string, roles: readonly string[], edits: readonly Edit[]): Promise<void> {
+  const unused = new Set(edits);
+  const editing: Plugin = {
+    name: 'edits',
+    setup(builder) {
+      builder.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+        let contents = await readFile(path, 'utf8');
+        for (const edit of edits) {
+          const [file, from, to] = edit;
+          if (file !== relative(ROOT, path) || !from.test(contents)) continue;
+          contents = contents.replace(from, to);
+          unused.delete(edit);
+        }
+        return { contents, loader: 'ts' };
+      });
+    },
+  };
+  await build({
+    absWorkingDir: ROOT,
+    entryPoints: roles.map((role) => `services/${role}/main.ts`),
+    outbase: '.',
+    outdir: folder,
+    outExtension: { '.js': '.mjs' },
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    plugins: [editing],
+  });
+  if (unused.size > 0)
+    throw new Error(`the sources have changed, and these edits no longer apply: ${[...unused].join('; ')}`);
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+}
