@@ -22,7 +22,9 @@ export function connectToStore(address: string, tls?: TlsFiles): StoreLink {
   const connection = connect(address, { fromStatus: errorReader(address), secured: securedBy(tls) });
   return {
     async call(request, timeoutMs) {
-      const told = await ask(connection, request, { timeoutMs }, (text) => console.error(`${address}: ${text}`));
+      const told = await ask(connection, request, { timeoutMs }, (text) =>
+        process.stderr.write(`${address}: ${text}\n`),
+      );
       if (told.kind === 'failure') connection.renewIfStuck();
       return told;
     },

@@ -9,6 +9,12 @@ import { ROOT } from '../support/cluster.ts';
 /** A replacement in one source file. */
 export type Edit = readonly [file: string, from: RegExp, to: string];
 
+/** Like the release 0.3.0, a build with these edits states no protocol number and checks none. */
+export const UNNUMBERED: readonly Edit[] = [
+  ['shared/wire/protocol.ts', /PROTOCOL = \d+/, 'PROTOCOL = undefined'],
+  ['shared/wire/protocol.ts', /protocol === PROTOCOL/, 'true'],
+];
+
 /** Writes `folder/services/ROLE/main.mjs` for each role. Throws if an edit finds nothing to replace. */
 export async function buildWith(folder: string, roles: readonly string[], edits: readonly Edit[]): Promise<void> {
   const unused = new Set(edits);

@@ -88,9 +88,10 @@ export async function status(options: StatusOptions, context: Context): Promise<
     const sheet = new Sheet(context.io);
     sheet.say(summary);
     sheet.say('');
-    const head = ['role', 'address', 'state', 'version', 'up', 'logs', 'leads', 'on disk'];
+    const head = ['role', 'address', 'state', 'up', 'logs', 'leads', 'on disk'];
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [
+      ...versionLines(rows),
       ...quorumLines(rows),
       ...survivalLines(survives),
       ...configurationLines(configuration),
@@ -309,10 +310,23 @@ function backupLines({ backup, findings }: Diagnosis): string[] {
   return lines.map((line) => `backup  ${line}`);
 }
 
+/** The names of the members, by their value in a column. Those without a value are left out. */
+function groupMembers(rows: readonly MemberRow[], column: 'version' | 'quorum'): Map<string, string[]> {
+  const groups = new Map<string, string[]>();
+  for (const { [column]: value, role, id } of rows)
+    if (value !== null) groups.getOrInsert(value, []).push(`${role} ${id}`);
+  return groups;
+}
+
+/** `version  0.4.0`; during an upgrade, which members run which. As a column it would not fit into a terminal of 80. */
+function versionLines(rows: readonly MemberRow[]): string[] {
+  const who = groupMembers(rows, 'version');
+  return [...who].map(([version, members]) => `version  ${version}${who.size === 1 ? '' : `: ${members.join(', ')}`}`);
+}
+
 /** `quorums  majority: any 2 of 3`; where members were started with several, who has which. */
 function quorumLines(rows: readonly MemberRow[]): string[] {
-  const who = new Map<string, string[]>();
-  for (const { quorum, role, id } of rows) if (quorum !== null) who.getOrInsert(quorum, []).push(`${role} ${id}`);
+  const who = groupMembers(rows, 'quorum');
   if (who.size === 1) return [...who.keys()].map((quorum) => `quorums  ${quorum}`);
   return [...who].map(
     ([quorum, members]) => `quorums DIFFER, so that members refuse one another  ${quorum}: ${members.join(', ')}`,
@@ -378,7 +392,6 @@ function shownMember(row: MemberRow): Row {
       `${role} ${id}`,
       row.address,
       row.state,
-      row.version ?? '–',
       uptimeMs === null ? '–' : ageText(uptimeMs),
       String(logs ?? '–'),
       String(leads ?? '–'),

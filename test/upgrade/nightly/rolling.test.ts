@@ -12,7 +12,7 @@ import { VERSION } from '../../../shared/process/version.ts';
 import { PROTOCOL } from '../../../shared/wire/protocol.ts';
 import { eventually, Harness, main, scratch, synodctl } from '../../support/cluster.ts';
 import { connectToStore, StoreClients } from '../../support/store-clients.ts';
-import { buildWith } from '../other-build.ts';
+import { buildWith, UNNUMBERED } from '../other-build.ts';
 import type { Edit } from '../other-build.ts';
 
 const ROLES = ['acceptor', 'proposer', 'learner'] as const;
@@ -29,11 +29,7 @@ const BUILDS = {
     ],
     ['shared/wire/gen/synod/v1/common.ts', /encode\(message: Header, .*\{/, '$& writer.uint32(100 << 3).uint32(42);'],
   ],
-  // Like the release 0.3.0, it states no protocol number and checks none.
-  unnumbered: [
-    ['shared/wire/protocol.ts', /PROTOCOL = \d+/, 'PROTOCOL = undefined'],
-    ['shared/wire/protocol.ts', /protocol === PROTOCOL/, 'true'],
-  ],
+  unnumbered: UNNUMBERED,
   commands: [['shared/machine/counters.ts', /^ {2}version: \d+/m, 'version: 99']],
   format: [['shared/replica/identity.ts', /FORMAT = \d+/, 'FORMAT = 99']],
 } satisfies Record<string, readonly Edit[]>;
@@ -98,9 +94,9 @@ test('a cluster rolls to a build with further fields in its messages and back, a
     };
     await rollTo('next', [1]);
     expect(await versions()).toEqual(['1: next', `2: ${VERSION}`, `3: ${VERSION}`]);
-    const table = await status();
-    expect(table).toMatch(/^learner 1 .* ready +next /m);
-    expect(table).toMatch(new RegExp(`^learner 2 .* ready +${VERSION} `, 'm'));
+    expect(await status()).toContain(
+      `version  next: acceptor 1, proposer 1, learner 1\nversion  ${VERSION}: acceptor 2,`,
+    );
     await rollTo('next', [2, 3]);
     expect(await versions()).toEqual(IDS.map((id) => `${id}: next`));
     await rollTo('present', IDS);
