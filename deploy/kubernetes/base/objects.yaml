@@ -310,6 +310,8 @@ metadata:
     app.kubernetes.io/part-of: synod
     app.kubernetes.io/name: synod
     app.kubernetes.io/component: acceptor
+  annotations:
+    synod/protocol: "1"
 spec:
   replicas: 3
   serviceName: synod-acceptors
@@ -458,6 +460,8 @@ metadata:
     app.kubernetes.io/part-of: synod
     app.kubernetes.io/name: synod
     app.kubernetes.io/component: learner
+  annotations:
+    synod/protocol: "1"
 spec:
   replicas: 3
   serviceName: synod-learners
@@ -608,6 +612,8 @@ metadata:
     app.kubernetes.io/part-of: synod
     app.kubernetes.io/name: synod
     app.kubernetes.io/component: proposer
+  annotations:
+    synod/protocol: "1"
 spec:
   replicas: 2
   serviceName: synod-proposers

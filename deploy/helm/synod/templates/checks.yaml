@@ -31,3 +31,17 @@
 {{- fail "the backup has a place, but would not run: set backup.enabled=true, or take the place away" }}
 {{- end }}
 {{- end }}
+{{- /* Members with different protocol numbers refuse one another. The StatefulSets of releases up to 0.3.0 have no number. */}}
+{{- $protocol := index .Chart.Annotations "synod/protocol" }}
+{{- range $role := list "acceptor" "proposer" "learner" }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (print $name "-" $role) }}
+{{- $running := dig "metadata" "annotations" "synod/protocol" "0" . }}
+{{- if and (ne $running $protocol) (or (dig "spec" "replicas" 0 .) (dig "status" "replicas" 0 .)) }}
+{{- $pods := printf "--namespace %s --selector app.kubernetes.io/name=%s" $.Release.Namespace $name }}
+{{- fail (printf `the %ss run protocol %s, and this chart has protocol %s. They cannot run beside one another, so nothing was changed. Take a backup, and stop the cluster:
+  kubectl scale statefulset %s --replicas=0
+  kubectl wait pod %s --for=delete --timeout=15m
+Then upgrade to the newer chart and its image, with --force-conflicts in Helm 4` $role $running $protocol $pods $pods) }}
+{{- end }}
+{{- end }}
+{{- end }}

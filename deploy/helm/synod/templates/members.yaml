@@ -59,6 +59,9 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "synod.metadata" (list $ $role $role) }}
+  annotations:
+    # Pods are replaced one at a time only by a build with the same protocol number.
+    synod/protocol: {{ index $.Chart.Annotations "synod/protocol" | quote }}
 spec:
   replicas: {{ $own.replicas | default (add (div (sub $.Values.acceptors.replicas 1) 2) 2) }}
   serviceName: {{ $name }}-{{ $role }}s
