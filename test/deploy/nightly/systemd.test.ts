@@ -169,7 +169,8 @@ describeWith({ missing: machineMissing }, 'up.sh', () => {
     machine = await Machine.start();
     mkdirSync(machine.path('/var/bin'));
     for (const [name, script] of Object.entries({
-      ssh: `script=$3; shift 3; exec "${ROOT}\${script#/opt/synod}" "$@"`,
+      sudo: 'exec "$@"',
+      ssh: `shift; exec sh -c "$(echo "$*" | sed 's#/opt/synod#${ROOT}#g')"`,
       systemctl: `verb=$1; shift; case $verb in
         enable) grep -qx "$2" /var/enabled || echo "$2" >>/var/enabled ;;
         is-enabled) printf '%s\\n' "$@" | grep -qxf /var/enabled ;;
