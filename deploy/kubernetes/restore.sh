@@ -4,7 +4,7 @@ set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-restore.sh NAMESPACE SOURCE [FLAGS…]: replaces the cluster in a namespace by a new one, with a new id and new certificates.
+restore.sh NAMESPACE SOURCE [FLAGS…]: replaces the cluster in a namespace by a new one, with a new id. Clients keep their certificates.
 
   SOURCE   backup, or a learner such as learner-1
   FLAGS    go to `synodctl backup restore` or `synodctl cluster restore`, such as --at 10m
@@ -193,8 +193,8 @@ done
 k exec "restore-$first" -- sh -ec "$aside; mv /data/restored/learner-$learner /data/synod; rm -r /data/restored; sync -f /data"
 release
 
-# Without its record, init adopts the id that it finds, and makes certificates for it.
-echo 'Replacing the record and the certificates …'
+# Without its record, init adopts the id that it finds. It keeps the authority, and revokes and replaces the members' certificates.
+echo "Replacing the record and the members' certificates …"
 job="$(named "${id:0:17}")"
 k patch secret "$(named cluster)" --patch "{ \"stringData\": { \"SYNOD_CLUSTER\": \"$id\" } }"
 k delete secret "$(named init)" --ignore-not-found
@@ -216,4 +216,4 @@ done
 k wait "job/$job" --for=condition=Complete "$WAIT"
 k delete job "$job"
 for role in "${ROLES[@]}"; do k rollout status "statefulset/$(named "$role")" "$WAIT"; done
-echo "Cluster $id is ready. Restart all clients with their new certificates, and give the backup a new place."
+echo "Cluster $id is ready. Restart all clients, and give the backup a new place."

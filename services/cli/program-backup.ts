@@ -1,6 +1,5 @@
 /** The commands for backups, as `synodctl --help` shows them. */
 import type { Command } from 'commander';
-import { START } from '../../shared/client/local-ports.ts';
 import { setExpectation } from './backup/expectation.ts';
 import { contextOf } from './context.ts';
 import type { Io } from './io.ts';
@@ -59,7 +58,7 @@ export function backupCommands(
     .option('--store <name>', 'the store in the backup, by name or number (default: default)')
     .option('--into-store <name>', 'restore that store into this one of a running cluster, which is created if need be')
     .option('--replace', 'that store may have keys: what is restored takes the place of all that it holds')
-    .option('--into <dir>', `make a new cluster in this folder: acceptor-N, learner-N and, for ${START}, cluster.json`)
+    .option('--into <dir>', 'make a new cluster in this folder: acceptor-N, learner-N and init.json')
     .option('--cluster <id>', 'the id of the new cluster, which was never used before (default: a new one is drawn)')
     .option('--acceptors <n>', 'number of acceptors of the new cluster, or their ids: 3, or 1,2,5 (default 3)')
     .option('--quorum <system>', 'its quorum system (default majority; see synodctl quorum)')

@@ -15,7 +15,11 @@ export function initCommand(program: Command, add: Add, io: Io, done: (code: num
     .option('--proposers <list>', 'the proposers')
     .option('--learners <list>', 'the learners (default: as in cluster.env, or one beside each acceptor)')
     .option('--name <name>', 'how the id of a new cluster begins', 'synod')
-    .option('--cluster <id>', 'create no cluster, but adopt the data of this one, from an earlier release or a restore')
+    .option('--cluster <id>', 'create no cluster, but adopt the data of this one, such as that of an earlier release')
+    .option(
+      '--restored <dir>',
+      'go on with the cluster that a restore has written there; clients keep their certificates',
+    )
     .option('--hosts <list>', 'further names and IP addresses for the certificates of all members')
     .addOption(
       new Option('--certificates <whose>', 'own: make none, and wait for that of an operator')
@@ -33,7 +37,6 @@ export function initCommand(program: Command, add: Add, io: Io, done: (code: num
       'on Kubernetes, instead of --dir: the Secret of the record; SYNOD_ACCEPTORS and SYNOD_CLUSTER stand for the flags',
     )
     .action(async (options: InitOptions) => {
-      // It uses the library for certificates, which takes a while to load.
       const { init } = await import('./commands/init.ts');
       done(await init(options, io));
     });

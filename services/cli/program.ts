@@ -1,6 +1,6 @@
 /** The command line: which commands there are, what each takes, and how each is shown in `--help`. */
 import { Argument, Command, CommanderError, Option } from 'commander';
-import { initCertificates, issueCertificates, revokeCertificates, showCertificates } from './commands/cert.ts';
+import { initCertificates, issueNamed, revokeNamed, showCertificates } from './commands/cert.ts';
 import type { CertOptions } from './commands/cert.ts';
 import type { ChangeOptions } from './commands/change.ts';
 import { addToCounter, clearCounters, getCounter, setCounter, showCounters } from './commands/counter.ts';
@@ -31,7 +31,6 @@ import { top } from './commands/top.ts';
 import type { TopOptions } from './commands/top.ts';
 import { trace } from './commands/trace.ts';
 import type { TraceOptions } from './commands/trace.ts';
-import { START } from '../../shared/client/local-ports.ts';
 import { VERSION } from '../../shared/process/version.ts';
 import { readName } from '../../shared/ops/text.ts';
 import { SHELLS } from './completion.ts';
@@ -530,7 +529,7 @@ function localCommands(program: Command, add: Add, io: Io, done: (code: number) 
     'synodctl cluster restore data/learner-1 --dry-run',
     'synodctl cluster restore data/learner-1 --into data-new --cluster new',
   ])
-    .option('--into <dir>', `the folder for the new data: acceptor-N, learner-N and, for ${START}, cluster.json`)
+    .option('--into <dir>', 'the folder for the new data: acceptor-N, learner-N and init.json')
     .option('--cluster <id>', 'the id of the new cluster, which was never used before; new generates one')
     .option('--acceptors <n>', 'number of acceptors of the new cluster, or their ids: 3, or 1,2,5 (default 3)')
     .option('--quorum <system>', 'its quorum system (default majority; see synodctl quorum)')
@@ -614,7 +613,7 @@ function certCommands(program: Command, add: Add, io: Io, done: (code: number) =
     'synodctl cert issue acceptor/4 --dir certs --hosts acceptor-4.example.com,10.0.0.14',
     'synodctl cert issue operator/ann client/shop reader/prometheus --dir certs --days 90',
   ])
-    .option('--dir <dir>', 'the folder of the authority; the certificates are written there, too')
+    .option('--dir <dir>', 'the folder of the authority, or of synodctl init; each name gets a folder with its files')
     .option(
       '--hosts <list>',
       'names and IP addresses of the member (default: those of the certificate that is renewed)',
@@ -622,24 +621,27 @@ function certCommands(program: Command, add: Add, io: Io, done: (code: number) =
     .option('--days <n>', 'how long they are valid (default 365)')
     .option('--json', 'print JSON, one object per certificate')
     .action(async (names: string[], options: CertOptions) => {
-      done(await issueCertificates(names, options, io));
+      done(await issueNamed(names, options, io));
     });
   add(
     cert,
     'revoke [name...]',
     'Revoke all certificates of these names, or the one in --file, in the ca.crt of --dir.',
-    ['synodctl cert revoke acceptor/3 --dir certs', 'synodctl cert revoke --file certs/client-shop.crt --dir certs'],
+    [
+      'synodctl cert revoke acceptor/3 --dir certs',
+      'synodctl cert revoke --file certs/client-shop/tls.crt --dir certs',
+    ],
   )
     .option('--dir <dir>', 'the folder of the authority')
     .option('--file <file>', 'one certificate; its owner can get a new one')
-    .action((names: string[], options: CertOptions) => {
-      done(revokeCertificates(names, options, io));
+    .action(async (names: string[], options: CertOptions) => {
+      done(await revokeNamed(names, options, io));
     });
   add(
     cert,
     'show <file...>',
     'Show certificates. Exit code 1 if one has expired, expires within 14 days, or does not match its key; or if a ca.crt in its folder has not signed it, or revokes it.',
-    ['synodctl cert show certs/*.crt'],
+    ['synodctl cert show certs/*/tls.crt'],
   )
     .option('--json', 'print JSON, one object per certificate')
     .action((files: string[], options: CertOptions) => {

@@ -181,7 +181,7 @@ class Supervisor implements Cluster {
   constructor(options: ClusterOptions, site: Site, held: Held) {
     const { data, replaceAfter, say = () => undefined } = options;
     this.id = site.record.cluster;
-    this.secret = site.record.secret;
+    this.secret = site.secret;
     this.tls = site.tls;
     this.portBase = site.portBase;
     this.refused = new Promise((resolve) => (this.#reportRefusal = resolve));
@@ -333,7 +333,7 @@ class Supervisor implements Cluster {
       restart,
       stopMsMax,
       command: roleCommand,
-      logFolder: this.#site.record.logs,
+      logFolder: this.#site.logs,
       say: this.#say,
       hasRun: () => this.#launcher.hasRun,
       whenToRestart: () => this.#whenToRestart(member),
@@ -347,6 +347,7 @@ class Supervisor implements Cluster {
     const isGiven = (flag: string): boolean => given.some((each) => each.split('=')[0] === flag);
     const settings = {
       ...this.#launcher.settingsOf(member),
+      'tls.id': this.#site.idForm,
       ...(member.role === 'acceptor' && { 'replace.after': replaceAfter }),
       ...(member.role === 'acceptor' && believesLearners && { learners: undefined }),
     };
@@ -374,9 +375,10 @@ function removeData({ data }: Member): void {
   if (data !== undefined) rmSync(data, { recursive: true, force: true });
 }
 
-interface Site extends Plan {
-  readonly record: ClaimedFolder;
+interface Site extends Plan, Pick<ClaimedFolder, 'logs'> {
   readonly members: readonly Member[];
+  /** The setting `tls.id`, if the certificates come from the authority of an earlier cluster. */
+  readonly idForm: string | undefined;
 }
 
 /** Reserves ports and folder. All checks come before anything is written and any process is started. */
@@ -391,10 +393,18 @@ async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Pro
   const further = onDisk.ids.flatMap((id) => (id > shape.acceptors ? memberOf('acceptor', id, portBase, data) : []));
   const members = await besideEtcd([...layout(shape, portBase, data), ...further], portBase);
   await checkPorts(members, tls);
-  const record = await claimFolder(data, shape, portBase);
-  held.add(record.release);
-  if (tls) await certify(data, record.cluster, members, options.say);
-  return { record, shape, portBase, data, members, tls: tls ? filesFor(data, 'operator/admin') : undefined };
+  const claimed = await claimFolder(data, shape, portBase);
+  held.add(claimed.release);
+  const idForm = tls ? await certify(data, claimed.record.cluster, members, options.say) : undefined;
+  return {
+    ...claimed,
+    shape,
+    portBase,
+    data,
+    members,
+    idForm,
+    tls: tls ? filesFor(data, 'operator/admin') : undefined,
+  };
 }
 
 /** The port base of a cluster: as requested, or one that is reserved while the cluster runs. */

@@ -8,27 +8,18 @@ import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { announce } from '../../shared/client/local-clusters.ts';
 import { initialise } from '../../shared/ops/init.ts';
-import type { InitRecord } from '../../shared/ops/init.ts';
+import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
 import { idsUpTo, MAJORITY, memberOf, ROLES } from './layout.ts';
 import type { Member, Role, Shape } from './layout.ts';
 import { decidersOf, waitReady } from './ready.ts';
 import type { Deciders, Launched, Patience } from './ready.ts';
 
-/** What is kept of a cluster beside the data of its members. */
-export interface ClusterRecord {
-  readonly cluster: string;
-  /** What its members show one another, without TLS. */
-  readonly secret: string;
-  /** Whether it was ready before this start, or comes from a restore. */
-  readonly hasRun: boolean;
-  readonly readInit: () => InitRecord;
-  readonly saveInit: (record: InitRecord) => void;
-  /** It is ready for the first time. */
-  readonly noteRun: () => void;
-}
-
 export interface Plan {
+  /** Its `isFinished` means that the cluster was ready before this start, or comes from a restore. */
   readonly record: ClusterRecord;
+  readonly save: (record: ClusterRecord) => void;
+  /** What the members show one another, without TLS. */
+  readonly secret: string;
   readonly shape: Shape;
   readonly portBase: number;
   /** The folder in which synodctl may add acceptors. */
@@ -80,7 +71,7 @@ export class Launcher<M extends Launched> {
   constructor(plan: Plan, held: Held) {
     this.#plan = plan;
     this.#held = held;
-    this.#hasRun = plan.record.hasRun;
+    this.#hasRun = plan.record.isFinished === true;
     this.deciders = decidersOf(idsUpTo(plan.shape.acceptors), plan.shape.quorum ?? MAJORITY);
     held.add(() => this.#withdraw?.());
     // Proposers stop first and acceptors last, so that accepted proposals are still answered and learned.
@@ -159,12 +150,16 @@ export class Launcher<M extends Launched> {
    */
   async becomeReady(patience: Patience): Promise<void> {
     if (this.#hasRun) return this.wait(undefined, patience);
-    const { record, tls } = this.#plan;
+    const { tls, secret, save } = this.#plan;
+    let { record } = this.#plan;
     const over = new AbortController();
-    const initialised = initialise(record.readInit(), {
+    const initialised = initialise(record, {
       acceptors: new Map(this.#first('acceptor')),
-      credentials: { tls, secret: record.secret },
-      save: record.saveInit,
+      credentials: { tls, secret },
+      // The record is finished only below, once the cluster is ready and may have acknowledged a value.
+      save: ({ disks, isFinished }) => {
+        if (isFinished !== true && disks !== undefined) save((record = { ...record, disks }));
+      },
       signal: over.signal,
     }).catch((error: unknown) => {
       if (over.signal.aborted) return;
@@ -179,7 +174,7 @@ export class Launcher<M extends Launched> {
       await initialised;
     }
     this.#hasRun = true;
-    record.noteRun();
+    save({ ...record, isFinished: true });
   }
 
   /** See `waitReady`. */
@@ -205,14 +200,14 @@ export class Launcher<M extends Launched> {
   /** Lets this user's tools find the credential, for the members as they are now. */
   #announce(): void {
     if (this.isStopping) return;
-    const { portBase, data, tls, record } = this.#plan;
+    const { portBase, data, tls, secret } = this.#plan;
     const withdrawOld = this.#withdraw;
     this.#withdraw = announce({
       portBase,
       ...(data !== undefined && { data: resolve(data) }),
       addresses: this.#members.flatMap(({ member }) => [member.grpc, member.etcd ?? []].flat()),
       learners: this.ofRole('learner').map(({ member }) => member.grpc),
-      ...(tls === undefined ? { secret: record.secret } : { tls }),
+      ...(tls === undefined ? { secret } : { tls }),
     });
     withdrawOld?.();
   }

@@ -1,6 +1,5 @@
 /** Creates a cluster of acceptors that wait with empty disks, or adopts one that exists (R5). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as z from 'zod';
 import { SynodError } from '../base/errors.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { clientHeader } from '../client/client.ts';
@@ -15,16 +14,6 @@ import { MembershipSecret } from '../rpc/membership-secret.ts';
 import { hexOf, ID_BYTES } from '../wire/codec/fields.ts';
 import { writeDisks } from '../wire/codec/introduction.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
-
-export type { InitRecord } from '../reconfiguration/init.ts';
-
-/** Reads a record that was saved as JSON. */
-export const initRecord = z.object({
-  cluster: z.string(),
-  isAdopted: z.literal(true).exactOptional(),
-  disks: z.record(z.string(), z.string()).exactOptional(),
-  isFinished: z.literal(true).exactOptional(),
-}) satisfies z.ZodType<InitRecord>;
 
 export interface InitOptions {
   /** The first acceptors, as in the setting `acceptors`: addresses by id. */

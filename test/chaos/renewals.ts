@@ -2,11 +2,13 @@
  * Certificates that are renewed while the cluster is hurt. Members read their files every few seconds: they must take what is new without a
  * restart, and keep what they have where a certificate and a key do not belong together.
  */
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
-import { authorityIn, fileOf, hostsBefore, replace } from '../../shared/ops/cert/folder.ts';
-import type { Pair } from '../../shared/ops/cert/authority.ts';
-import { certificatesIn, textIn } from '../../shared/ops/cert/read.ts';
+import { KeyDirectory } from '../../shared/ops/cert/key-directory.ts';
+import { holderFor } from '../../shared/ops/cert/keys.ts';
+import type { Keys } from '../../shared/ops/cert/keys.ts';
+import { issueCertificates } from '../../shared/ops/cert/provide.ts';
+import { certificatesIn } from '../../shared/ops/cert/read.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
 import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew.ts';
@@ -23,19 +25,19 @@ const OPERATOR = 'operator/admin';
 /** The name of a member's certificate. */
 const certified = ({ role, id }: Member): string => `${role}/${id}`;
 
-/** The folder of a cluster's certificates; undefined without TLS. */
-const folderOf = ({ cluster }: Crew): string | undefined =>
-  cluster.tls?.ca === undefined ? undefined : dirname(cluster.tls.ca);
+/** The cluster's certificates; undefined without TLS. */
+const keysOf = ({ cluster }: Crew): KeyDirectory | undefined =>
+  cluster.tls?.ca === undefined ? undefined : new KeyDirectory(dirname(dirname(cluster.tls.ca)));
 
 /** All certificates are renewed at once, as `synodctl cert issue` does for each. None without TLS. */
 export function renewals({ crew }: Ground): FaultKind[] {
-  const dir = folderOf(crew);
-  if (dir === undefined) return [];
+  const keys = keysOf(crew);
+  if (keys === undefined) return [];
   const renewal = {
     kind: 'renewal',
     text: 'all certificates are renewed',
     members: crew.members,
-    begin: () => renew(dir, [...crew.members.map(certified), OPERATOR]),
+    begin: () => renew(crew, keys, [...crew.members.map(certified), OPERATOR]),
     end: () => Promise.resolve(undefined),
   };
   return [{ name: 'renewal', weight: 1, draw: () => renewal }];
@@ -46,8 +48,8 @@ export function renewals({ crew }: Ground): FaultKind[] {
  * which there is one at a time.
  */
 export function tornPairs({ crew, signal }: Ground): FaultKind[] {
-  const dir = folderOf(crew);
-  if (dir === undefined) return [];
+  const keys = keysOf(crew);
+  if (keys === undefined) return [];
   const draw: FaultKind['draw'] = (random) => {
     const member = random.pick(crew.members);
     const kind = random.pick(['crt', 'key'] as const);
@@ -57,14 +59,19 @@ export function tornPairs({ crew, signal }: Ground): FaultKind[] {
       text: `${nameOf(member)} has a new ${kind === 'crt' ? 'certificate and its old key' : 'key and its old certificate'}`,
       members: [member],
       async begin() {
-        const name = certified(member);
-        const next = await pairFor(dir, name);
-        const [certificate = '', key = ''] = (['crt', 'key'] as const).map((each) => textIn(fileOf(dir, name, each)));
-        replace(dir, new Map([[name, kind === 'crt' ? { ...next, key } : { ...next, certificate }]]));
+        // The write of the other file never happens.
+        const torn: Keys = {
+          where: (name) => keys.where(name),
+          names: () => keys.names(),
+          read: (name) => keys.read(name),
+          append: (text) => keys.append(text),
+          write: (name, files) => keys.write(name, { [`tls.${kind}`]: files[`tls.${kind}`]! }),
+        };
+        await renew(crew, torn, [certified(member)]);
         await pause(ms, signal);
         return undefined;
       },
-      end: () => renew(dir, [certified(member)]),
+      end: () => renew(crew, keys, [certified(member)]),
     };
   };
   return [{ name: 'torn pair', weight: 2, draw }];
@@ -77,11 +84,11 @@ export function takenBy(crew: Crew): number {
 
 /** Renews all certificates once more when nothing is hurt; every member must show its new one at each port, in the same process. */
 export async function lastRenewal({ crew, signal, violation }: Ground): Promise<void> {
-  const dir = folderOf(crew);
-  if (dir === undefined) return;
-  await renew(dir, [...crew.members.map(certified), OPERATOR]);
+  const keys = keysOf(crew);
+  if (keys === undefined) return;
+  await renew(crew, keys, [...crew.members.map(certified), OPERATOR]);
   const stale = async (member: Member): Promise<string[]> => {
-    const wanted = certificatesIn(fileOf(dir, certified(member), 'crt'))[0].fingerprint256;
+    const wanted = certificatesIn(join(keys.where(holderFor(certified(member)).name), 'tls.crt'))[0].fingerprint256;
     const ports = await Promise.all(portsOf(member).map(async (at) => ({ at, shown: await shownAt(crew, at) })));
     return ports.flatMap(({ at, shown }) => (shown === wanted ? [] : [`${nameOf(member)} at port ${at}`]));
   };
@@ -113,14 +120,7 @@ function shownAt({ cluster }: Crew, port: number): Promise<string | undefined> {
   });
 }
 
-async function renew(dir: string, names: readonly string[]): Promise<undefined> {
-  const pairs = await Promise.all(names.map(async (name) => [name, await pairFor(dir, name)] as const));
-  replace(dir, new Map(pairs));
-}
-
-async function pairFor(dir: string, name: string): Promise<Pair> {
-  // Loaded here, because it takes long, and most runs have no TLS.
-  const { issue } = await import('../../shared/ops/cert/authority.ts');
-  const { authority, cluster } = authorityIn(dir);
-  return issue(authority, { cluster, name, hosts: hostsBefore(dir, name) });
+async function renew({ cluster }: Crew, keys: Keys, ids: readonly string[]): Promise<undefined> {
+  const holders = ids.map((id) => holderFor(id, id === OPERATOR ? [] : [HOST, 'localhost']));
+  await issueCertificates(keys, { cluster: cluster.id, holders });
 }

@@ -54,7 +54,7 @@ test('with TLS and its port in use, it takes another and needs the token; and th
     const pid = Number(new RegExp(`^ *(\\d+) +${child.pid} .*console/main\\.js`, 'm').exec(children)?.[1]);
     process.kill(pid, 'SIGKILL');
     await eventually('it is said', () => /The console was ended by SIGKILL.* The cluster goes on without it/.test(out));
-    const tls = Object.entries({ ca: 'ca.crt', cert: 'operator-admin.crt', key: 'operator-admin.key' });
+    const tls = Object.entries({ ca: 'ca.crt', cert: 'operator/tls.crt', key: 'operator/tls.key' });
     const files = tls.flatMap(([flag, file]) => [`--tls-${flag}`, join(data, 'tls', file)]);
     expect(await synodctl(base, ['propose', 'hello', ...files])).toMatchObject({ code: 0 });
     expect(isAlive(pid)).toBe(false);

@@ -182,7 +182,7 @@ test('a change of the authority of users also closes connections that have not b
   const dial = () => connect(Number(port), host).on('error', () => undefined);
   const [first, reserve] = [connectTls({ ...shown, socket: dial() }), dial()];
   await once(first.resume(), 'secureConnect');
-  copyFileSync(filesFor(theirs, LEARNER).ca, usersCa);
+  copyFileSync(filesFor(theirs, 'operator/admin').ca, usersCa);
   await new Promise((resolve) => first.on('error', () => undefined).once('close', resolve));
   const late = connectTls({ ...shown, socket: reserve });
   const hasHandshake = await new Promise((resolve) => {

@@ -8,7 +8,7 @@ test('the scaler passes an IPv6 address to the system without its brackets, and 
   const { path: dir, remove } = scratch();
   await runToEnd([main('cli'), 'cert', 'init', '--cluster', 'c', '--dir', dir]);
   await runToEnd([main('cli'), 'cert', 'issue', 'operator/scaler', '--dir', dir]);
-  const own = join(dir, 'operator-scaler');
+  const own = join(dir, 'operator-scaler', 'tls');
   const tls = ['--tls-ca', join(dir, 'ca.crt'), '--tls-cert', `${own}.crt`, '--tls-key', `${own}.key`];
   const flags = [...tls, '--cluster', 'c', '--statefulset', 's', '--http', '[fe80::1]:8001'];
   const { code, out, err } = await runToEnd(['bin/synod.mjs', 'scaler', ...flags]).finally(remove);

@@ -12,9 +12,10 @@ import type { IPodSpec, IService } from 'kubernetes-models/v1';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { factsOf } from '../../shared/ops/cert/read.ts';
 import type { Facts } from '../../shared/ops/cert/read.ts';
-import { provideCertificates } from '../../services/cli/init/certificates.ts';
-import { recordOf } from '../../services/cli/init/record.ts';
-import { Secrets } from '../../services/cli/init/secrets.ts';
+import { idFormOf } from '../../shared/ops/cert/provide.ts';
+import { serialLine, soundLines } from '../../shared/rpc/tls/revoked.ts';
+import { certifySite, chooseRecord } from '../../shared/ops/directory/site.ts';
+import { Secrets } from '../../services/cli/secrets.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { envOf } from '../../shared/process/config/load.ts';
@@ -245,8 +246,9 @@ rendering.each([
   beforeEach(async () => {
     secrets = new SecretsApi(objects);
     const site = await open();
-    const record = await recordOf(site, { name: 'synod', cluster: undefined });
-    await provideCertificates(site, record, () => undefined);
+    const record = chooseRecord(site, { name: 'synod', cluster: undefined });
+    await site.save(record);
+    await certifySite(site, record, () => undefined);
     await site.publish({ SYNOD_CLUSTER: record.cluster });
   });
 
@@ -285,6 +287,20 @@ rendering.each([
     expect(secrets.stored.get(name!)!.data).toEqual(data);
   });
 
+  test('keeps the certificates of clients after a restore, and revokes and replaces those of members', async () => {
+    const read = async (): Promise<string[]> => {
+      const site = await open();
+      return Promise.all(['client', ...ROLES].map(async (name) => (await site.read(name))['tls.crt']!));
+    };
+    const [before, site] = [await read(), await open()];
+    const record = { cluster: 'restored', isAdopted: true } as const;
+    for (const _ of [1, 2]) await certifySite(site, record, () => undefined);
+    expect((await read()).map((text, at) => text === before[at])).toEqual([true, false, false, false]);
+    const serials = before.slice(1).map((text) => serialLine(new X509Certificate(text).serialNumber));
+    for (const role of ROLES) expect(soundLines((await site.read(role))['ca.crt']!)).toEqual(serials);
+    expect(idFormOf(await site.read('operator'), 'restored')).toBe(`spiffe://${site.record!.cluster}/{role}/{id}`);
+  });
+
   test('is run again by the CronJob, for renewal', () => {
     expect(objects.find(({ kind }) => kind === 'CronJob')).toMatchObject({
       spec: { jobTemplate: { spec: { template: { spec: job.spec!.template.spec } } } },
@@ -294,7 +310,9 @@ rendering.each([
   test('of two that find no record at the same time, one fails', async () => {
     secrets = new SecretsApi(objects);
     const sites = [await open(), await open()];
-    const results = await Promise.allSettled(sites.map((site) => recordOf(site, { name: 'a', cluster: undefined })));
+    const results = await Promise.allSettled(
+      sites.map((site) => site.save(chooseRecord(site, { name: 'a', cluster: undefined }))),
+    );
     expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
   });
 });

@@ -35,6 +35,7 @@ import { LmdbDisk } from '../../shared/replica/lmdb/disk.ts';
 import { keys } from '../../shared/replica/keys.ts';
 import { firstRevisionAfter } from '../../shared/kv/first-revision.ts';
 import { storeLog } from '../../shared/kv/log.ts';
+import { learnersIn } from '../../services/local/folder.ts';
 import { shellText } from '../../shared/ops/text.ts';
 import { built, main, runToEnd } from '../support/cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
@@ -175,7 +176,7 @@ describe('what is wrong is said, and nothing is written', () => {
     expect(existsSync(into)).toBe(false);
   });
 
-  test.each([['cluster.json'], ['acceptor-2/identity.json'], ['learner-2/data.mdb']])(
+  test.each([['init.json'], ['acceptor-2/identity.json'], ['learner-2/data.mdb']])(
     'a target that holds %s already',
     async (name) => {
       mkdirSync(join(into, name, '..'), { recursive: true });
@@ -295,8 +296,9 @@ describe('a restore', () => {
     const ran = await restore([...whole().slice(0, -1), '--acceptors', '2,5,9', '--learner', '7'], 'new-cluster');
     expect([ran.code, ran.err]).toEqual([0, '']);
     expect(contents()).toEqual(expect.arrayContaining(before));
-    // Neither the ids nor the name are such as npm start gives: it makes no claim that it could start this.
-    expect(readdirSync(into).sort()).toEqual(['acceptor-2', 'acceptor-5', 'acceptor-9', 'learner-7']);
+    expect(readdirSync(into).sort()).toEqual(['acceptor-2', 'acceptor-5', 'acceptor-9', 'init.json', 'learner-7']);
+    // The ids are not such as npm start gives, so the record makes no claim that it could start this.
+    expect(JSON.parse(readFileSync(join(into, 'init.json'), 'utf8'))).not.toHaveProperty('local');
     for (const id of [2, 5, 9]) {
       const disk = readFolder(join(into, `acceptor-${id}`));
       expect(await readDiskIdentity(disk)).toMatchObject({ cluster: 'new-cluster', role: 'acceptor', id, begun: true });
@@ -630,7 +632,9 @@ describe('a restore', () => {
 
   test('says how to start it with the restored learner, and what to do for TLS and subscribers', async () => {
     const { out } = await restore([source, '--into', into, '--cluster', 'new', '--learner', '3', '--yes']);
-    expect(out).toContain(`Next: npm start -- --data ${shellText(into)} --acceptors 3 --learners 3`);
+    expect(out).toContain(`npm start -- --data ${shellText(into)} --acceptors 3\n`);
+    expect(learnersIn(into)).toBe(3);
+    expect(out).toContain(`Next: synodctl init --dir DIR --restored ${shellText(into)} --no-wait`);
     expect(out).toContain('add --tls');
     expect(out).toContain('set back the slots that subscribers have saved');
   });
@@ -656,12 +660,12 @@ describe('a restore', () => {
       logs: { orders: SLOTS, 'synod.probe.1': 1 },
       cluster: expect.stringMatching(/^[0-9a-f]{32}$/),
     });
-    expect(JSON.parse(readFileSync(join(into, 'cluster.json'), 'utf8'))).toEqual({
-      format: 1,
+    expect(JSON.parse(readFileSync(join(into, 'init.json'), 'utf8'))).toEqual({
       cluster: said.cluster,
-      acceptors: 5,
+      disks: Object.fromEntries([1, 2, 3, 4, 5].map((id) => [id, expect.stringMatching(/^[0-9a-f]{32}$/)])),
+      isFinished: true,
       quorum: 'majority',
-      learners: 4,
+      local: { acceptors: 5, learners: 4 },
     });
   });
 });

@@ -352,13 +352,13 @@ describe('on disk', () => {
     const data = newFolder();
     mkdirSync(join(data, 'acceptor-1'));
     writeFileSync(join(data, 'acceptor-1', 'identity.json'), '{}');
-    await expect(startCluster({ data })).rejects.toThrow('has acceptor-1 but no embedded.json');
-    writeFileSync(join(data, 'embedded.json'), '{}');
-    await expect(startCluster({ data })).rejects.toThrow('embedded.json cannot be read: cluster: ');
-    writeFileSync(join(data, 'embedded.json'), '{"cluster":"a","acceptors":"3","learners":1}');
-    await expect(startCluster({ data })).rejects.toThrow(/cannot be read: acceptors: .*expected number/);
-    writeFileSync(join(data, 'embedded.json'), '{"cluster":"","acceptors":3,"learners":1}');
-    await expect(startCluster({ data })).rejects.toThrow('cannot be read: cluster: must not be empty');
+    await expect(startCluster({ data })).rejects.toThrow('(acceptor-1), but no init.json');
+    writeFileSync(join(data, 'init.json'), '{}');
+    await expect(startCluster({ data })).rejects.toThrow('init.json is damaged (cluster: ');
+    writeFileSync(join(data, 'init.json'), '{"cluster":"a","local":{"acceptors":"3"}}');
+    await expect(startCluster({ data })).rejects.toThrow(/is damaged \(local: acceptors: .*expected number/);
+    writeFileSync(join(data, 'init.json'), '{"cluster":"","local":{"acceptors":3}}');
+    await expect(startCluster({ data })).rejects.toThrow('is damaged (cluster: must not be empty');
   });
 });
 

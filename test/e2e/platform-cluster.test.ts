@@ -205,22 +205,22 @@ describe('what a start refuses, writing nothing', () => {
   test('but not what npm run monitor keeps there, which may come first', async () => {
     mkdirSync(join(data(), 'prometheus'), { recursive: true });
     await (await start()).stop();
-    expect(readdirSync(data())).toEqual(expect.arrayContaining(['cluster.json', 'prometheus']));
+    expect(readdirSync(data())).toEqual(expect.arrayContaining(['init.json', 'prometheus']));
   });
 
   test('a cluster with another number of acceptors', async () => {
     await (await start()).stop();
-    const before = readFileSync(join(data(), 'cluster.json'), 'utf8');
+    const before = readFileSync(join(data(), 'init.json'), 'utf8');
     await expect(start({ acceptors: 5 })).rejects.toThrow(
       /a cluster with 3 acceptors, not 5; start it with --acceptors 3/,
     );
-    expect(readFileSync(join(data(), 'cluster.json'), 'utf8')).toBe(before);
+    expect(readFileSync(join(data(), 'init.json'), 'utf8')).toBe(before);
   });
 
-  test('a damaged cluster.json', async () => {
+  test('a damaged init.json', async () => {
     mkdirSync(data());
-    writeFileSync(join(data(), 'cluster.json'), '{"format":1');
-    await expect(start()).rejects.toThrow(/cluster\.json that cannot be read/);
+    writeFileSync(join(data(), 'init.json'), '{"cluster":1');
+    await expect(start()).rejects.toThrow(/init\.json is damaged/);
   });
 
   test('a port base whose ports synodctl could take for those of another cluster', async () => {
@@ -276,7 +276,7 @@ describe('a running cluster', () => {
     cluster.kill('acceptor', 1);
     await until(() => ![before, undefined].includes(cluster.pid('acceptor', 1)));
     renameSync(data(), join(folder, 'moved'));
-    if (how !== 'gone') cpSync(join(folder, 'moved', 'cluster.json'), join(data(), 'cluster.json'));
+    if (how !== 'gone') cpSync(join(folder, 'moved', 'init.json'), join(data(), 'init.json'));
     cluster.kill('acceptor', 1);
     expect(await cluster.refused).toContain('are gone or replaced, so its members are not started again');
     expect(cluster.pid('acceptor', 1)).toBeUndefined();

@@ -307,7 +307,7 @@ describe('a restore that does not reach its end', () => {
       const stop = () => { ${act}; Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0); };
       const [{ renameSync }, { log }] = [fs, console];
       if (${isComplete}) console.log = (line) => (line.startsWith('Next:') ? stop() : log(line));
-      else fs.renameSync = (from, to) => (renameSync(from, to), to.endsWith('cluster.json') && stop());
+      else fs.renameSync = (from, to) => (renameSync(from, to), to.endsWith('init.json') && stop());
       syncBuiltinESMExports();`;
     const flags = ['--import', `data:text/javascript,${encodeURIComponent(hook)}`];
     // A group of its own, as a terminal gives it.

@@ -1,35 +1,29 @@
 /** `synodctl cert init|issue|revoke|show`: certificates for the members of a cluster, and for people and applications that use it. */
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isSignedBy } from '../../../shared/rpc/tls/chain.ts';
 import { idLine, serialLine } from '../../../shared/rpc/tls/revoked.ts';
-import { endpoints, parseHostPort } from '../../../shared/process/config/values.ts';
-import {
-  addRevoked,
-  AUTHORITY,
-  authorityIn,
-  clusterIn,
-  fileOf,
-  hostsBefore,
-  refuseExisting,
-  refuseOthers,
-  replace,
-  revokedBy,
-  writeNew,
-} from '../../../shared/ops/cert/folder.ts';
+import { makeFolder } from '../../../shared/process/files.ts';
+import { writing } from '../../../shared/ops/cert/key-directory.ts';
+import type { KeyDirectory } from '../../../shared/ops/cert/key-directory.ts';
+import { AUTHORITY, holderFor, revoke, revokedLines } from '../../../shared/ops/cert/keys.ts';
+import type { Holder } from '../../../shared/ops/cert/keys.ts';
+import { issueCertificates, provideCertificates } from '../../../shared/ops/cert/provide.ts';
+import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
+import { holderOf, parseMembers } from '../../../shared/ops/directory/members.ts';
 import { inspect } from '../../../shared/ops/cert/inspect.ts';
 import type { Report } from '../../../shared/ops/cert/inspect.ts';
 import { domainOf, hostsOf, isMemberName } from '../../../shared/ops/cert/names.ts';
-import { certificatesIn, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
-import type { Pair } from '../../../shared/ops/cert/x509.ts';
+import { certificatesIn, clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
 import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import { table } from '../../../shared/ops/table.ts';
-import { shellText, showLine } from '../../../shared/ops/text.ts';
+import { showLine } from '../../../shared/ops/text.ts';
 
 export interface CertOptions {
   readonly dir?: string;
@@ -43,81 +37,92 @@ export interface CertOptions {
   readonly json?: boolean;
 }
 
-/** Made with every authority: for synodctl, and for a first application. */
-const OPERATOR = 'operator/admin';
-const CLIENT = 'client/app';
 /** A little less than the life of an authority, which is made before them. */
 const DAYS_MAX = 3_649;
+const FILES = ['ca.crt', 'ca.key', 'tls.crt', 'tls.key'];
 
-/** Makes an authority and the certificates of all members that are listed. Never writes over a file. */
+/** Makes an authority and the certificates of all members that are listed, of an operator and of a client. Never writes over a file. */
 export async function initCertificates(options: CertOptions, io: Io): Promise<number> {
   const { cluster } = options;
-  const dir = dirOf(options);
+  const keys = openKeys(options);
   if (cluster === undefined)
     throw new UsageError('--cluster ID is needed: the id of the cluster, as its members have it');
   domainOf(cluster);
   const days = daysOf(options);
-  const hosts = new Map([...listedMembers(options), [OPERATOR, []], [CLIENT, []]]);
-  refuseExisting(dir, [AUTHORITY, ...hosts.keys()]);
-  // It uses a library that takes a while to load, and only these commands need it.
-  const { makeAuthority } = await import('../../../shared/ops/cert/authority.ts');
-  const authority = await makeAuthority({ cluster });
-  const made = await issueAll(authority, cluster, hosts, days);
-  writeNew(dir, new Map([[AUTHORITY, authority], ...made]));
-  show(dir, new Map([[AUTHORITY, authority], ...made]), options, io);
-  if (options.json !== true) for (const line of nextSteps(dir, [...hosts.keys()])) io.out(line);
+  const holders = [...listedMembers(options), holderFor('operator/admin'), holderFor('client/app')];
+  const names = [AUTHORITY, ...holders.map(({ name }) => name)];
+  const paths = names.flatMap((name) => FILES.map((file) => join(keys.where(name), file)));
+  const taken = paths.find((path) => existsSync(path));
+  if (taken !== undefined)
+    throw new SynodError(
+      'ALREADY_EXISTS',
+      `${taken} is there already, and nothing is written over: renew or add certificates with synodctl cert issue, or give another --dir for a new authority`,
+    );
+  writing(keys.dir, () => makeFolder(keys.dir));
+  await provideCertificates(keys, { cluster, holders, days }, () => undefined);
+  show(keys, names, options, io);
+  if (options.json === true) return EXIT.ok;
+  io.out('');
+  io.out('Give each its own directory, and name the files in SYNOD_TLS_CA, SYNOD_TLS_CERT and SYNOD_TLS_KEY.');
+  io.out(
+    showLine(
+      `${join(keys.where(AUTHORITY), 'ca.key')} signs certificates for the whole cluster: keep it away from the members.`,
+    ),
+  );
   return EXIT.ok;
 }
 
-/** Makes certificates by the authority in a folder. One that is there is renewed, and keeps its hosts unless others are given. */
-export async function issueCertificates(names: readonly string[], options: CertOptions, io: Io): Promise<number> {
-  const dir = dirOf(options);
+/** Makes certificates by the authority in a directory. One that is there is renewed, and keeps its hosts unless others are given. */
+export async function issueNamed(ids: readonly string[], options: CertOptions, io: Io): Promise<number> {
+  const keys = openKeys(options);
   const days = daysOf(options);
-  const given = options.hosts === undefined ? undefined : hostsOf(options.hosts.split(',').map((each) => each.trim()));
-  const person = names.find((name) => !isMemberName(name));
-  if (person !== undefined && given !== undefined)
+  const hosts = options.hosts === undefined ? undefined : hostsOf(options.hosts.split(',').map((each) => each.trim()));
+  const person = ids.find((id) => !isMemberName(id));
+  if (person !== undefined && hosts !== undefined)
     throw new UsageError(`--hosts is only for members, and ${person} is none: make its certificate without`);
-  const { authority, cluster } = authorityIn(dir);
-  for (const name of names) refuseOthers(dir, cluster, name);
-  const revoked = revokedBy(dir);
-  const barred = names.map((name) => idLine(`spiffe://${cluster}/${name}`)).find((line) => revoked.has(line));
+  const { domain, authority, caFile } = readAuthority(keys);
+  const revoked = await revokedLines(keys);
+  const barred = ids.map((id) => idLine(`spiffe://${domain}/${id}`)).find((line) => revoked.has(line));
   if (barred !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${fileOf(dir, AUTHORITY, 'crt')} has the line "${barred}", so nobody would take a new certificate: choose another name or number`,
+      `${caFile} has the line "${barred}", so nobody would take a new certificate: choose another name or number`,
     );
-  const hosts = new Map(names.map((name) => [name, given ?? hostsBefore(dir, name)]));
-  const made = await issueAll(authority, cluster, hosts, days);
-  replace(dir, made);
-  show(dir, made, options, io);
-  const [end, ...ends] = [authority, ...made.values()].map(({ certificate }) => untilOf(certificate));
-  if (options.json !== true && ends.some((each) => each === end))
+  const holders = ids.map((id) => findHolder(keys, id, hosts));
+  const cluster = (keys instanceof ClusterDirectory ? keys.record?.cluster : undefined) ?? domain;
+  const made = await issueCertificates(keys, { cluster, holders, days });
+  show(
+    keys,
+    holders.map(({ name }) => name),
+    options,
+    io,
+  );
+  if (options.json !== true && [...made.values()].some(({ validTo }) => validTo === authority.validTo))
     io.out('They are valid only as long as the authority: make another authority before it ends.');
   return EXIT.ok;
 }
 
-/** Revokes all certificates of these names, and the one in `--file`. That holds wherever the authority's file is copied afterwards. */
-export function revokeCertificates(names: readonly string[], options: CertOptions, io: Io): number {
+/** Revokes all certificates of these names, and the one in `--file`. That holds wherever `ca.crt` is copied afterwards. */
+export async function revokeNamed(ids: readonly string[], options: CertOptions, io: Io): Promise<number> {
   const { file } = options;
-  const dir = dirOf(options);
-  if (names.length === 0 && file === undefined)
+  const keys = openKeys(options);
+  if (ids.length === 0 && file === undefined)
     throw new UsageError('nothing to revoke: give a name such as acceptor/3, or a certificate with --file');
-  const role = names.find((name) => isMemberName(name) && !name.includes('/'));
+  const role = ids.find((id) => isMemberName(id) && !id.includes('/'));
   if (role !== undefined)
     throw new UsageError(
       `all ${role}s share that name, so a renewed certificate would be refused, too: keep a copy of the old one, renew it everywhere, restart the ${role}s, and revoke the copy with --file`,
     );
-  const cluster = clusterIn(dir);
-  const lines = names.map((name) => idLine(`spiffe://${cluster}/${name}`));
-  const caFile = fileOf(dir, AUTHORITY, 'crt');
+  const { domain, caFile } = readAuthority(keys);
+  const lines = ids.map((id) => idLine(`spiffe://${domain}/${id}`));
   if (file !== undefined) lines.push(serialLine(serialOf(file, caFile)));
-  addRevoked(dir, lines);
+  await revoke(keys, lines);
   for (const line of lines) io.out(line);
   // A name that is mistyped would revoke nothing.
-  for (const name of names.filter((each) => !existsSync(fileOf(dir, each, 'crt'))))
+  for (const id of ids.filter((each) => !keys.found().some((holder) => holder.id === each)))
     io.err(
       showLine(
-        `synodctl: ${dir} has no certificate for ${name}: check the name, and delete its line from ca.crt if it is wrong. This does not revoke a certificate that a whole role shares`,
+        `synodctl: ${keys.dir} has no certificate for ${id}: check the name, and delete its line from ca.crt if it is wrong. This does not revoke a certificate that a whole role shares`,
       ),
     );
   io.out(
@@ -126,6 +131,36 @@ export function revokeCertificates(names: readonly string[], options: CertOption
     ),
   );
   return EXIT.ok;
+}
+
+/** The holder that gets a new certificate for this id. Throws if its directory has the files of somebody else. */
+function findHolder(keys: KeyDirectory, id: string, hosts: readonly string[] | undefined): Holder {
+  const [found, usual] = [keys.found(), holderFor(id)];
+  const own = found.find(({ name }) => name === usual.name) ?? found.find((each) => each.id === id);
+  if (own !== undefined && own.id !== id)
+    throw new SynodError(
+      'ALREADY_EXISTS',
+      `${keys.where(own.name)} is for ${own.id}: move it away if it is not needed`,
+    );
+  if (own === undefined && hosts === undefined && isMemberName(id))
+    throw new UsageError(`--hosts HOST,… is needed for ${id}: the names and addresses at which it is reached`);
+  return { ...(own ?? usual), ...(hosts && { hosts }) };
+}
+
+function readAuthority(keys: KeyDirectory): { domain: string; authority: X509Certificate; caFile: string } {
+  const caFile = join(keys.where(AUTHORITY), 'ca.crt');
+  if (!existsSync(caFile))
+    throw new SynodError(
+      'NOT_FOUND',
+      `there is no ${caFile}: give the folder of the authority with --dir (data/tls for npm start), or make one with synodctl cert init`,
+    );
+  const [authority] = certificatesIn(caFile);
+  const domain = clusterOf(authority);
+  if (domain !== undefined) return { domain, authority, caFile };
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `${caFile} names no cluster, as spiffe://CLUSTER: make an authority with synodctl cert init`,
+  );
 }
 
 function serialOf(file: string, caFile: string): string {
@@ -137,89 +172,40 @@ function serialOf(file: string, caFile: string): string {
   return certificate.serialNumber;
 }
 
-function untilOf(certificate: string): number {
-  return factsOf(new X509Certificate(certificate)).until.getTime();
-}
-
-async function issueAll(
-  authority: Pair,
-  cluster: string,
-  hosts: ReadonlyMap<string, readonly string[]>,
-  days: { readonly days?: number },
-): Promise<Map<string, Pair>> {
-  const { issue } = await import('../../../shared/ops/cert/authority.ts');
-  const made = new Map<string, Pair>();
-  for (const [name, its] of hosts) made.set(name, await issue(authority, { cluster, name, hosts: its, ...days }));
-  return made;
-}
-
-function dirOf({ dir }: CertOptions): string {
+function openKeys({ dir }: CertOptions): KeyDirectory {
   if (dir === undefined || dir === '') throw new UsageError('--dir DIR is needed: the folder of the authority');
-  return dir;
+  return ClusterDirectory.openKeys(dir);
 }
 
-function daysOf({ days }: CertOptions): { readonly days?: number } {
-  return days === undefined ? {} : { days: parseNumber(days, '--days', 1, DAYS_MAX) };
+function daysOf({ days }: CertOptions): number | undefined {
+  return days === undefined ? undefined : parseNumber(days, '--days', 1, DAYS_MAX);
 }
 
-/** The hosts of the members on the command line, by the names of the members. */
-function listedMembers(options: CertOptions): [string, string[]][] {
+/** The members on the command line. */
+function listedMembers(options: CertOptions): Holder[] {
   return ROLES.flatMap((role) => {
-    const [flag, given] = [`--${role}s`, options[`${role}s`]];
-    if (given === undefined) return [];
-    if (given.startsWith('dns:'))
+    const given = options[`${role}s`];
+    if (given?.startsWith('dns:') === true)
       throw new UsageError(
-        `${flag} must list the addresses of the members, because certificates name their hosts. For members that DNS finds, ` +
+        `--${role}s must list the addresses of the members, because certificates name their hosts. For members that DNS finds, ` +
           `make one certificate for all of them afterwards: synodctl cert issue ${role} --hosts '*.DOMAIN'`,
       );
-    const list = endpoints({ describe: flag }).safeParse(given);
-    if (!list.success)
-      throw new UsageError(`${flag} ${list.error.issues[0]?.message ?? 'is wrong'}, not ${JSON.stringify(given)}`);
-    return [...list.data].map(([id, address]): [string, string[]] => [
-      `${role}/${id}`,
-      hostsOf([parseHostPort(address)?.host ?? address]),
-    ]);
+    return given === undefined ? [] : parseMembers(role, given).map((member) => holderOf(member));
   });
 }
 
-/** What was made: a line each. */
-function show(dir: string, made: ReadonlyMap<string, Pair>, { json }: CertOptions, io: Io): void {
-  const all = [...made].map(([name, { certificate }]) => ({
-    file: fileOf(dir, name, 'crt'),
-    key: fileOf(dir, name, 'key'),
-    ...factsOf(new X509Certificate(certificate)),
-  }));
-  if (json === true) for (const each of all) io.out(JSON.stringify(each));
-  else {
-    const rows = all.map(({ file, id, hosts, until }) => [file, id, dayText(until), hosts.join(', ')]);
-    for (const line of table(['certificate', 'id', 'valid until', 'hosts'], rows)) io.out(line);
-  }
-}
-
-function nextSteps(dir: string, names: readonly string[]): string[] {
-  const settings = (name: string): string[] => [
-    `  SYNOD_TLS_CA=${shellText(fileOf(dir, AUTHORITY, 'crt'))}`,
-    `  SYNOD_TLS_CERT=${shellText(fileOf(dir, name, 'crt'))}`,
-    `  SYNOD_TLS_KEY=${shellText(fileOf(dir, name, 'key'))}`,
-  ];
-  const member = names.find(isMemberName);
-  return [
-    '',
-    'Each certificate has its key beside it, in a file that ends in .key.',
-    ...(member === undefined
-      ? []
-      : [
-          '',
-          `Variables for ${member.replace('/', ' ')}, and for every other member with its own files:`,
-          ...settings(member),
-        ]),
-    '',
-    'Variables for synodctl:',
-    ...settings(OPERATOR),
-    '',
-    `${fileOf(dir, AUTHORITY, 'key')} signs certificates for the whole cluster. Members do not need it: keep it`,
-    'away from them, in a safe place. synodctl cert issue needs it to renew certificates.',
-  ].map(showLine);
+/** Prints a line for the certificate under each of these names. */
+function show(keys: KeyDirectory, names: readonly string[], { json }: CertOptions, io: Io): void {
+  const all = names.map((name) => {
+    const stem = join(keys.where(name), name === AUTHORITY ? 'ca' : 'tls');
+    return { file: `${stem}.crt`, key: `${stem}.key`, ...factsOf(certificatesIn(`${stem}.crt`)[0]) };
+  });
+  const rows = all.map(({ file, id, hosts, until }) => [file, id, dayText(until), hosts.join(', ')]);
+  const lines =
+    json === true
+      ? all.map((each) => JSON.stringify(each))
+      : table(['certificate', 'id', 'valid until', 'hosts'], rows);
+  for (const line of lines) io.out(line);
 }
 
 /** Shows the certificates of files. Exit code 1 if there is a warning about one. */

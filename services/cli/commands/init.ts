@@ -15,13 +15,15 @@ import { initialise } from '../../../shared/ops/init.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { hostsOf } from '../../../shared/ops/cert/names.ts';
+import type { Files } from '../../../shared/ops/cert/keys.ts';
+import { idFormOf } from '../../../shared/ops/cert/provide.ts';
+import { adoptRestored } from '../../../shared/ops/directory/changes.ts';
+import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
+import { settle } from '../../../shared/ops/directory/founding.ts';
+import { OPERATOR, certifySite, chooseRecord } from '../../../shared/ops/directory/site.ts';
+import type { Site } from '../../../shared/ops/directory/site.ts';
 import { EXIT } from '../exit.ts';
-import { idFormOf, provideCertificates } from '../init/certificates.ts';
-import { Folder } from '../init/folder.ts';
-import { recordOf, saveRecord } from '../init/record.ts';
-import { Secrets } from '../init/secrets.ts';
-import { OPERATOR } from '../init/site.ts';
-import type { Files, Site } from '../init/site.ts';
+import { Secrets } from '../secrets.ts';
 import type { Io } from '../io.ts';
 
 export interface InitOptions {
@@ -32,6 +34,7 @@ export interface InitOptions {
   readonly learners?: string;
   readonly name: string;
   readonly cluster?: string;
+  readonly restored?: string;
   readonly hosts?: string;
   readonly certificates: 'made' | 'own';
   readonly console: 'reader' | 'operator';
@@ -49,12 +52,13 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   const site = await siteOf(options, io);
   const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
   // Compose passes a variable that is not set as an empty text.
-  const record = await recordOf(site, { name: options.name, cluster: given === '' ? undefined : given });
+  const record = chooseRecord(site, { name: options.name, cluster: given === '' ? undefined : given });
+  await (site instanceof ClusterDirectory ? settle(site, record, options) : site.save(record));
   const { cluster } = record;
   say(`The id of the cluster is ${cluster}.`);
   for (const warning of learnerWarnings(site)) say(warning);
   const hasTls = site.holders.length > 0;
-  if (hasTls && options.certificates === 'made') await provideCertificates(site, record, say);
+  if (hasTls && options.certificates === 'made') await certifySite(site, record, say);
   if (!hasTls) say('All members are on loopback, so they get a secret, and no certificates.');
   const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
   const idForm = operator && idFormOf(operator, cluster);
@@ -69,12 +73,12 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
       'It was initialised before, and no other disks are given its id. If acceptors wait with empty disks, they need their volumes, a restore or a new cluster: see docs/run/backup.md',
     );
   else {
-    if (record.isAdopted === true)
+    if (record.isAdopted === true && record.disks === undefined)
       say(`Its data is adopted. For a new cluster instead, name no id, and ${site.reset}.`);
     await withFiles(operator, (tls) =>
-      initialise(record, {
+      initialise(site.record ?? record, {
         ...{ acceptors: site.acceptors, credentials: { tls, secret }, say, signal: io.signal },
-        save: (next) => saveRecord(site, next),
+        save: (next) => site.save({ ...site.record, ...next }),
       }),
     );
     say('It is initialised.');
@@ -91,14 +95,20 @@ function learnerWarnings({ acceptors, learners, settings }: Site): string[] {
 }
 
 async function siteOf(options: InitOptions, { env }: Io): Promise<Site> {
-  const { dir = '', secret = '' } = options;
+  const { dir = '', secret = '', restored } = options;
   if ((dir === '') === (secret === ''))
     throw new UsageError('give either --dir DIR, the folder for the record and the keys, or on Kubernetes --secret');
   const common = {
     hosts: hostsOf(options.hosts?.split(',').map((each) => each.trim()) ?? []),
     console: `${options.console}/console`,
   };
-  if (secret === '') return new Folder({ ...options, ...common, dir });
+  if (restored !== undefined && (secret !== '' || options.cluster))
+    throw new UsageError('--restored needs --dir, and gives the id in place of --cluster');
+  if (secret === '') {
+    const directory = new ClusterDirectory(dir, common);
+    if (restored !== undefined) await adoptRestored(directory, restored, options);
+    return directory;
+  }
   const namespace = await ofAccount('namespace').catch((error: unknown) => {
     throw new SynodError('FAILED_PRECONDITION', `--secret is for a pod with a service account: ${messageOf(error)}`);
   });

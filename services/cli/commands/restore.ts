@@ -13,7 +13,7 @@ import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
-import { START_WITH, USUAL } from '../../../shared/client/local-ports.ts';
+import { START_WITH } from '../../../shared/client/local-ports.ts';
 import { seeThrough } from '../restore/ended.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { Plan, RestoreOptions } from '../restore/plan.ts';
@@ -204,22 +204,19 @@ async function confirm({ cluster }: Plan, io: Io): Promise<void> {
 
 export function next(plan: Plan, learner: number): string[] {
   const { into, cluster, acceptors, quorum } = plan;
-  const learners = learner > USUAL.learner ? ` --learners ${learner}` : '';
-  const start = isLocal(plan, learner)
-    ? [
-        `${START_WITH} --data ${shellText(into)} --acceptors ${acceptors.length}${learners}${quorum === 'majority' ? '' : ` --quorum ${shellText(quorum)}`}`,
-      ]
-    : [
-        `start each acceptor and learner ${learner} with --cluster ${shellText(cluster)}, --quorum ${shellText(quorum)} and its folder here`,
-      ];
+  const local = `${START_WITH} --data ${shellText(into)} --acceptors ${acceptors.length}${quorum === 'majority' ? '' : ` --quorum ${shellText(quorum)}`}`;
   return [
     `${into} holds the data of cluster ${cluster}: acceptors ${acceptors.join(', ')} and learner ${learner}.`,
-    `Next: ${start.join('')}`,
+    `Next: synodctl init --dir DIR --restored ${shellText(into)} --no-wait, with the old cluster's directory, so that clients keep`,
+    'their certificates. Then copy these folders to their machines: docs/run/backup.md has the commands.',
+    ...(isLocal(plan, learner)
+      ? [
+          `Or, on this machine alone: ${local}`,
+          'If that cluster used TLS, copy its folder tls into the new one, and add --tls.',
+        ]
+      : []),
     'All of these acceptors must be there at the first start, each with its folder. Other learners start with empty folders, and',
     'take everything from this one: it is the only copy until they have.',
-    isLocal(plan, learner)
-      ? 'If the old cluster used TLS, add --tls, and give clients the new certificates: the old ones name the old cluster.'
-      : `If the old cluster used TLS, all members and clients need new certificates: synodctl cert init --cluster ${shellText(cluster)}`,
   ];
 }
 

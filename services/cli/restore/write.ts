@@ -48,11 +48,10 @@ import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
 import { endsAfterSkipping, skipRevisions, UNSAVED_BYTES } from './revisions.ts';
 import type { Source } from './source.ts';
+import { RECORD_FILE, formatRecord } from '../../../shared/ops/directory/record.ts';
 import { shellName } from '../../../shared/ops/text.ts';
 
-/** What a supervisor of a local cluster can start: ids from 1 on, and a cluster's id as it draws them. */
 const LOCAL_ID = /^[0-9a-f]{32}$/;
-const CLUSTER_FILE = 'cluster.json';
 const PART_BYTES = 1024 * 1024;
 
 /** What the learner of the new cluster holds. */
@@ -126,8 +125,8 @@ export function undoCluster(folders: readonly string[]): string | undefined {
 async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> {
   const folders = foldersOf(plan, learner);
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
+  const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   await fill(folders.learner, identity, async (store, filled) => {
-    const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
     const incarnation = randomBytes(8).toString('hex');
     const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(filled.ends)), filled.relisted));
     // The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew.
@@ -143,13 +142,22 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
     markRestored(store, plan.cluster);
     await store.save();
   });
-  if (isLocal(plan, learner)) writeClusterFile(plan);
+  const { into, cluster, acceptors, quorum } = plan;
+  const learners = Math.max(learner, recommendedLearners(quorumSystem(quorum, acceptors)));
+  const local = hasLocalIds(plan, learner) && { local: { acceptors: acceptors.length, learners } };
+  const record = { cluster, disks: Object.fromEntries(disks), isFinished: true, quorum, ...local } as const;
+  replaceFile(join(into, RECORD_FILE), formatRecord(record));
 }
 
-/** `npm start -- --data DIR` goes on with it. That runs up to ten learners, and refuses six acceptors with majority quorums. */
-export function isLocal({ cluster, acceptors, quorum }: Plan, learner: number): boolean {
-  if (learner > 10 || (acceptors.length === 6 && quorum === 'majority')) return false;
-  return LOCAL_ID.test(cluster) && acceptors.every((id, at) => id === at + 1);
+/** A local cluster numbers its acceptors from 1, and has up to ten learners. */
+function hasLocalIds({ acceptors }: Plan, learner: number): boolean {
+  return learner <= 10 && acceptors.every((id, at) => id === at + 1);
+}
+
+/** Whether `npm start -- --data DIR` can run the cluster. It needs a generated id, and refuses six acceptors with majority quorums. */
+export function isLocal(plan: Plan, learner: number): boolean {
+  const { cluster, acceptors, quorum } = plan;
+  return hasLocalIds(plan, learner) && LOCAL_ID.test(cluster) && (acceptors.length !== 6 || quorum !== 'majority');
 }
 
 /** Takes the logs of another learner. The copies are compared without state machines, as the source is read. */
@@ -253,12 +261,6 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
   });
 }
 
-function writeClusterFile({ into, cluster, acceptors, quorum }: Plan): void {
-  const learners = recommendedLearners(quorumSystem(quorum, acceptors));
-  const kept = { format: 1, cluster, acceptors: acceptors.length, quorum, learners };
-  replaceFile(join(into, CLUSTER_FILE), `${JSON.stringify(kept, null, 2)}\n`);
-}
-
 /**
  * Removes the folders of members, and the file beside them. A folder that is the root of a file system, or a link to another, stays, and
  * so does what cannot be removed: the next try names it, and the reason for this one is worth more.
@@ -269,7 +271,7 @@ function removeCluster(folders: readonly string[]): void {
   };
   for (const folder of folders)
     try {
-      for (const name of [CLUSTER_FILE, `${CLUSTER_FILE}.tmp`]) remove(join(dirname(folder), name));
+      for (const name of [RECORD_FILE, `${RECORD_FILE}.tmp`]) remove(join(dirname(folder), name));
       for (const name of readdirSync(folder)) if (!isNoMatter(name) && name !== INCOMPLETE) remove(join(folder, name));
       // Last, because this can be interrupted, too.
       remove(join(folder, INCOMPLETE));

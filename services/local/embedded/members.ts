@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isProbeLog } from '../../../shared/base/limits.ts';
 import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
+import { newId } from '../../../shared/process/clock.ts';
 import { folderError } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
@@ -13,6 +14,7 @@ import { Held, Launcher } from '../launcher.ts';
 import type { Plan } from '../launcher.ts';
 import { claimPortBase, layout } from '../layout.ts';
 import type { Launched, Patience } from '../ready.ts';
+import { writeLocalRecord } from '../record.ts';
 import { recordOf } from './folder.ts';
 import { Member } from './member.ts';
 import type { MemberOptions } from './member.ts';
@@ -58,12 +60,12 @@ export class Members {
       const record = recordOf(data, options);
       const { base, release } = await claimPortBase();
       held.add(release);
-      const shape = {
-        acceptors: record.acceptors,
-        proposers: options.proposers ?? USUAL.proposer,
-        learners: record.learners,
+      const shape = { ...record.local, quorum: record.quorum, proposers: options.proposers ?? USUAL.proposer };
+      const save: Plan['save'] = (next) => {
+        if (data !== undefined) writeLocalRecord(data, next);
       };
-      members = new Members({ record, shape, portBase: base }, held, { ...options, ...abilities, data });
+      const plan = { record, save, secret: newId(), shape, portBase: base };
+      members = new Members(plan, held, { ...options, ...abilities, data });
       await members.#start();
       return members;
     } catch (error) {
@@ -84,7 +86,7 @@ export class Members {
     this.#onError = onError;
     // Whatever is not named here has the default of production.
     const own = {
-      secret: plan.record.secret,
+      secret: plan.secret,
       faults: String(options.hasFaults),
       'store.keep.revisions': String(keepRevisions),
       machines: machines && resolve(machines),

@@ -1,6 +1,6 @@
 /**
  * Makes certificates: an authority for each cluster, and by it those of members and people. Each has a SPIFFE id as its
- * only URI, such as `spiffe://shop/acceptor/3`. `synodctl cert`, a local cluster with TLS and tests use this.
+ * only URI, such as `spiffe://shop/acceptor/3`. provide.ts decides which ones are needed.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -35,11 +35,18 @@ export function makeAuthority(options: { cluster: string; days?: number; from?: 
 /**
  * Makes a certificate for `acceptor/3`, `learner` (any of them), `operator/ann`, `client/shop` or `reader/prometheus`.
  * Without `days` it is valid for a year, or as long as its authority if that is less; more days than the authority has
- * are refused.
+ * are refused. `cluster` is the trust domain; `organisation` is the cluster's id in the subject, if that is another.
  */
 export async function issue(
   authority: Pair,
-  options: { cluster: string; name: string; hosts?: readonly string[]; days?: number; from?: Date },
+  options: {
+    cluster: string;
+    organisation?: string;
+    name: string;
+    hosts?: readonly string[];
+    days?: number | undefined;
+    from?: Date;
+  },
 ): Promise<Pair> {
   const { cluster, name, from = new Date(), days } = options;
   const domain = domainOf(cluster);
@@ -49,7 +56,7 @@ export async function issue(
   const signer = signerOf(authority, domain);
   return makePair(
     {
-      subject: [domain, name],
+      subject: [domainOf(options.organisation ?? cluster), name],
       uri: `spiffe://${domain}/${name}`,
       hosts,
       // The scaler answers the pods of acceptors.

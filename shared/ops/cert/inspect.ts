@@ -7,8 +7,7 @@ import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { isSignedBy, SOON_DAYS } from '../../rpc/tls/chain.ts';
-import { isRevoked, shownOf } from '../../rpc/tls/revoked.ts';
-import { revokedBy } from './folder.ts';
+import { isRevoked, revokedIn, shownOf } from '../../rpc/tls/revoked.ts';
 import { certificatesIn, DAY_MS, dayText, factsOf, pemIn, subjectText } from './read.ts';
 import type { Facts } from './read.ts';
 
@@ -30,7 +29,7 @@ export function inspect(file: string, now = new Date()): Report[] {
   const all = certificatesIn(file);
   const caFile = join(dirname(file), 'ca.crt');
   const authorities = pemIn(caFile) === undefined ? [] : certificatesIn(caFile);
-  const revoked = revokedBy(dirname(file));
+  const revoked = new Set(revokedIn(pemIn(caFile) ?? '', caFile));
   return all.map((certificate, at) => {
     const facts = factsOf(certificate);
     const key = at === 0 ? keyBeside(file, certificate) : undefined;
@@ -60,7 +59,7 @@ function timeWarnings({ from, until }: Facts, now: Date): string[] {
   return days < SOON_DAYS ? [`it expires on ${dayText(until)}, in less than ${Math.ceil(days)} days`] : [];
 }
 
-/** `acceptor-3.key` beside `acceptor-3.crt`, and why it is not the certificate's; undefined where there is none. */
+/** `tls.key` beside `tls.crt`, and why it is not the certificate's; undefined where there is none. */
 function keyBeside(file: string, certificate: X509Certificate): { file: string; fault?: string } | undefined {
   const path = join(dirname(file), `${basename(file).replace(/\.[^.]+$/, '')}.key`);
   try {

@@ -128,7 +128,7 @@ const OFFLINE: readonly Step[] = [
   ],
   ['nobody', 'cert init --cluster shop --dir $DIR/certs', /ca\.crt/],
   ['nobody', 'cert issue client/ann --dir $DATA/tls', /ann/],
-  ['nobody', 'cert show $DATA/tls/client-ann.crt', /client\/ann/],
+  ['nobody', 'cert show $DATA/tls/client-ann/tls.crt', /client\/ann/],
   ['nobody', 'cert revoke client/ann --dir $DATA/tls', /Revoked: .*client\/ann/],
   ['nobody', 'completion bash', /complete/],
 ];

@@ -6,6 +6,7 @@ import { X509Certificate, createHash } from 'node:crypto';
 import { once } from 'node:events';
 import {
   chmodSync,
+  cpSync,
   existsSync,
   mkdtempSync,
   readFileSync,
@@ -71,7 +72,10 @@ function read(file: string): string {
 
 /** All files with their contents. */
 function contents(): Record<string, string> {
-  return existsSync(dir) ? Object.fromEntries(readdirSync(dir).map((file) => [file, read(file)])) : {};
+  const names = readdirSync(dir, { recursive: true, encoding: 'utf8' });
+  return Object.fromEntries(
+    names.filter((name) => statSync(join(dir, name)).isFile()).map((file) => [file, read(file)]),
+  );
 }
 
 interface Side extends Pair {
@@ -180,11 +184,12 @@ describe('the time of a certificate', () => {
 describe('synodctl cert init', () => {
   test('makes an authority, and a pair for each member, an operator and a client', async () => {
     await init('--learners', '7=[2001:db8::7]:7301');
-    const names = ['acceptor-1', 'acceptor-2', 'acceptor-3', 'ca', 'client-app', 'learner-7', 'operator-admin'];
-    expect(readdirSync(dir).sort()).toEqual(names.flatMap((name) => [`${name}.crt`, `${name}.key`]));
-    const modes = ['', 'ca.key', 'learner-7.key'].map((file) => statSync(join(dir, file)).mode & 0o777);
+    const names = ['acceptor-1', 'acceptor-2', 'acceptor-3', 'client', 'learner-7', 'operator'];
+    const files = names.flatMap((name) => ['ca.crt', 'tls.crt', 'tls.key'].map((file) => `${name}/${file}`));
+    expect(Object.keys(contents()).sort()).toEqual([...files, 'ca.crt', 'ca.key'].sort());
+    const modes = ['', 'ca.key', 'learner-7/tls.key'].map((file) => statSync(join(dir, file)).mode & 0o777);
     expect(modes).toEqual([0o700, 0o600, 0o600]);
-    const { code, out } = await cert('show', join(dir, 'learner-7.crt'));
+    const { code, out } = await cert('show', join(dir, 'learner-7/tls.crt'));
     expect(code).toBe(0);
     expect(out.slice(1, 3)).toEqual(['  id         spiffe://shop/learner/7', '  hosts      2001:db8::7']);
   });
@@ -194,12 +199,10 @@ describe('synodctl cert init', () => {
     const before = contents();
     const again = await cert('init', '--cluster', 'shop', '--dir', dir);
     expect(again.code).toBe(1);
-    expect(again.err.join()).toMatch(
-      /ca\.crt and 5 more .* are there already.*cert issue.*another --dir.*outcome none/,
-    );
-    for (const file of Object.keys(before).filter((name) => name !== 'client-app.key')) rmSync(join(dir, file));
-    expect((await cert('init', '--cluster', 'shop', '--dir', dir)).err.join()).toContain('client-app.key');
-    expect(contents()).toEqual({ 'client-app.key': before['client-app.key'] });
+    expect(again.err.join()).toMatch(/ca\.crt is there already.*cert issue.*another --dir.*outcome none/);
+    for (const file of Object.keys(before).filter((name) => name !== 'client/tls.key')) rmSync(join(dir, file));
+    expect((await cert('init', '--cluster', 'shop', '--dir', dir)).err.join()).toContain('client/tls.key');
+    expect(contents()).toEqual({ 'client/tls.key': before['client/tls.key'] });
   });
 
   test.each([
@@ -227,14 +230,20 @@ describe('synodctl cert init', () => {
 describe('synodctl cert issue', () => {
   test('renews a pair with its hosts and the permissions of its files, and leaves nothing else', async () => {
     await init();
-    chmodSync(join(dir, 'acceptor-2.key'), 0o640);
+    chmodSync(join(dir, 'acceptor-2/tls.key'), 0o640);
     const before = contents();
     expect(await cert('issue', 'acceptor/2', 'operator/ann', '--dir', dir)).toMatchObject({ code: 0, err: [] });
     const after = contents();
     const changed = Object.keys(after).filter((file) => after[file] !== before[file]);
-    expect(changed.sort()).toEqual(['acceptor-2.crt', 'acceptor-2.key', 'operator-ann.crt', 'operator-ann.key']);
-    expect(statSync(join(dir, 'acceptor-2.key')).mode & 0o777).toBe(0o640);
-    const { out } = await cert('show', '--json', join(dir, 'acceptor-2.crt'));
+    expect(changed.sort()).toEqual([
+      'acceptor-2/tls.crt',
+      'acceptor-2/tls.key',
+      'operator-ann/ca.crt',
+      'operator-ann/tls.crt',
+      'operator-ann/tls.key',
+    ]);
+    expect(statSync(join(dir, 'acceptor-2/tls.key')).mode & 0o777).toBe(0o640);
+    const { out } = await cert('show', '--json', join(dir, 'acceptor-2/tls.crt'));
     expect(JSON.parse(out.join())).toMatchObject({
       id: 'spiffe://shop/acceptor/2',
       hosts: ['a2.example.com'],
@@ -267,10 +276,10 @@ describe('synodctl cert issue', () => {
     const issueAnn = async (): Promise<string> => (await cert('issue', 'client/ann', '--dir', dir)).err.join();
     expect(await issueAnn()).toMatch(/there is no .*ca\.crt: give the folder of the authority/);
     await init();
-    writeFileSync(join(dir, 'client-ann.crt'), read('acceptor-1.crt'));
-    expect(await issueAnn()).toMatch(/client-ann\.crt is for spiffe:\/\/shop\/acceptor\/1: move it away/);
-    rmSync(join(dir, 'client-ann.crt'));
-    writeFileSync(join(dir, 'ca.key'), read('acceptor-1.key'));
+    cpSync(join(dir, 'acceptor-1'), join(dir, 'client-ann'), { recursive: true });
+    expect(await issueAnn()).toMatch(/client-ann is for acceptor\/1: move it away/);
+    rmSync(join(dir, 'client-ann'), { recursive: true });
+    writeFileSync(join(dir, 'ca.key'), read('acceptor-1/tls.key'));
     expect(await issueAnn()).toContain('its key does not belong to its certificate');
   });
 });
@@ -312,12 +321,12 @@ describe('synodctl cert show', () => {
 
   test('warns of a key or an authority beside it that does not fit', async () => {
     await init();
-    writeFileSync(join(dir, 'acceptor-1.key'), read('acceptor-2.key'));
-    writeFileSync(join(dir, 'client-app.crt'), readFileSync(await ending(100, 'other')));
-    const { code, err } = await cert('show', join(dir, 'acceptor-1.crt'), join(dir, 'client-app.crt'));
+    writeFileSync(join(dir, 'acceptor-1/tls.key'), read('acceptor-2/tls.key'));
+    writeFileSync(join(dir, 'client/tls.crt'), readFileSync(await ending(100, 'other')));
+    const { code, err } = await cert('show', join(dir, 'acceptor-1/tls.crt'), join(dir, 'client/tls.crt'));
     expect(code).toBe(1);
-    expect(err[0]).toMatch(/acceptor-1\.key is the key of another certificate$/);
-    expect(err.at(-1)).toMatch(/client-app\.crt: it is not signed by .*ca\.crt$/);
+    expect(err[0]).toMatch(/acceptor-1\/tls\.key is the key of another certificate$/);
+    expect(err.at(-1)).toMatch(/client\/tls\.crt: it is not signed by .*ca\.crt$/);
     expect((await cert('show', join(dir, 'ca.key'))).err.join()).toContain('has no certificate in PEM form');
   });
 });
@@ -339,7 +348,7 @@ describe('cert revoke', () => {
     await init();
     for (const _ of [1, 2]) expect((await cert('revoke', 'acceptor/3', '--dir', dir)).code).toBe(0);
     expect(read('ca.crt')).toMatch(/END CERTIFICATE-----\nRevoked: spiffe:\/\/shop\/acceptor\/3\n$/);
-    expect([await warnings('acceptor-3.crt'), await warnings('acceptor-2.crt')]).toEqual([
+    expect([await warnings('acceptor-3/tls.crt'), await warnings('acceptor-2/tls.crt')]).toEqual([
       expect.stringContaining('it is revoked'),
       '',
     ]);
@@ -350,10 +359,10 @@ describe('cert revoke', () => {
 
   test('of a file revokes that certificate, and not the next one of its owner', async () => {
     await init();
-    await cert('revoke', '--file', join(dir, 'client-app.crt'), '--dir', dir);
-    expect(await warnings('client-app.crt')).toContain('it is revoked');
+    await cert('revoke', '--file', join(dir, 'client/tls.crt'), '--dir', dir);
+    expect(await warnings('client/tls.crt')).toContain('it is revoked');
     await cert('issue', 'client/app', '--dir', dir);
-    expect(await warnings('client-app.crt')).toBe('');
+    expect(await warnings('client/tls.crt')).toBe('');
   });
 
   test('changes nothing without a name, with a malformed one, for a whole role, or for the authority', async () => {

@@ -3,66 +3,20 @@
  * cluster. Method: command lines in this process, on a folder of their own.
  */
 import { X509Certificate } from 'node:crypto';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { cpSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { parseEnv } from 'node:util';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
 import type { Pair } from '../../../shared/ops/cert/authority.ts';
-import { factsOf } from '../../../shared/ops/cert/read.ts';
-import type { Facts } from '../../../shared/ops/cert/read.ts';
-import { run } from '../../../services/cli/program.ts';
+import { LISTS, ctl, initDirectory, listsAt } from '../../support/init-directory.ts';
 import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
-const listsAt = (host: string): string[] =>
-  ['acceptors', 'proposers', 'learners'].flatMap((list, at) => [`--${list}`, `1-3=${host}:7${at + 1}01`]);
-const LISTS = listsAt('node-*.invalid');
-
-let dir: string;
-beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'synod-init-'));
-});
-afterEach(() => {
-  rmSync(dir, { recursive: true });
-});
-
-async function ctl(...args: string[]): Promise<{ code: number; said: string }> {
-  let said = '';
-  const say = (line: string): void => void (said += `${line}\n`);
-  const code = await run(args, {
-    ...{ out: say, err: say, env: {}, piped: false },
-    input: (async function* () {})(),
-    listens: async () => false,
-    signal: new AbortController().signal,
-  });
-  return { code, said };
-}
-
-const init = (...args: string[]): ReturnType<typeof ctl> => ctl('init', '--dir', dir, '--no-wait', ...args);
-const read = (file: string): string => readFileSync(join(dir, file), 'utf8');
-const record = (): { cluster: string } => JSON.parse(read('init.json')) as { cluster: string };
-const facts = (name: string): Facts => factsOf(new X509Certificate(read(`${name}/tls.crt`)));
-const mark = (more: object): void => writeFileSync(join(dir, 'init.json'), JSON.stringify({ ...record(), ...more }));
-
-function all(): Record<string, string> {
-  const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
-  const paths = files.map(({ parentPath, name }) => relative(dir, join(parentPath, name)));
-  return Object.fromEntries(paths.map((path) => [path, read(path)]));
-}
-
-async function changedBy(action: () => Promise<unknown>): Promise<string[]> {
-  const before = all();
-  await action();
-  return Object.entries(all())
-    .flatMap(([path, text]) => (before[path] === text ? [] : path))
-    .sort();
-}
+const { pathOf, init, read, record, facts, mark, all, changedBy } = initDirectory();
 
 function put(name: string, { certificate, key }: Pair, ca?: string): void {
-  mkdirSync(join(dir, name), { recursive: true });
+  mkdirSync(pathOf(name), { recursive: true });
   const files = { 'tls.crt': certificate, 'tls.key': key, ...(ca && { 'ca.crt': ca }) };
-  for (const [file, text] of Object.entries(files)) writeFileSync(join(dir, name, file), text);
+  for (const [file, text] of Object.entries(files)) writeFileSync(pathOf(name, file), text);
 }
 
 test('puts a learner beside each acceptor unless it is given some, and says when those are too few', async () => {
@@ -76,9 +30,15 @@ test('puts a learner beside each acceptor unless it is given some, and says when
 
 test('draws an id, and gives each member a folder with its settings and its key alone', async () => {
   expect(await init(...LISTS, '--name', 'shop', '--hosts', '10.0.0.9')).toMatchObject({ code: 0 });
-  expect(record()).toEqual({ cluster: expect.stringMatching(/^shop-[0-9a-f]{16}$/) });
+  expect(record()).toEqual({
+    cluster: expect.stringMatching(/^shop-[0-9a-f]{16}$/),
+    founders: { acceptors: LISTS[1], proposers: LISTS[3], learners: LISTS[5] },
+    members: ['acceptor', 'proposer', 'learner'].flatMap((role, at) =>
+      [1, 2, 3].map((id) => ({ role, id, address: `node-${id}.invalid:7${at + 1}01` })),
+    ),
+  });
   const { cluster } = record();
-  expect(readdirSync(join(dir, 'learner-2')).sort()).toEqual(['ca.crt', 'member.env', 'tls.crt', 'tls.key']);
+  expect(readdirSync(pathOf('learner-2')).sort()).toEqual(['ca.crt', 'member.env', 'tls.crt', 'tls.key']);
   expect(facts('learner-2')).toMatchObject({
     id: `spiffe://${cluster}/learner/2`,
     hosts: ['node-2.invalid', '10.0.0.9'],
@@ -91,7 +51,7 @@ test('draws an id, and gives each member a folder with its settings and its key 
   });
   const keys = Object.values(all()).filter((text) => text.includes('PRIVATE KEY'));
   expect([keys.length, new Set(keys).size]).toEqual([14, 14]);
-  expect(['', 'authority/ca.key'].map((path) => statSync(join(dir, path)).mode & 0o777)).toEqual([0o700, 0o600]);
+  expect(['', 'authority/ca.key'].map((path) => statSync(pathOf(path)).mode & 0o777)).toEqual([0o700, 0o600]);
 });
 
 test('on loopback makes a secret and no certificate, says so, and keeps it', async () => {
@@ -104,8 +64,8 @@ test('on loopback makes a secret and no certificate, says so, and keeps it', asy
 test('run again, changes nothing; after a crash, makes what is missing or half written', async () => {
   await init(...LISTS);
   expect(await changedBy(init)).toEqual([]);
-  rmSync(join(dir, 'client'), { recursive: true });
-  cpSync(join(dir, 'learner-1/tls.key'), join(dir, 'learner-2/tls.key'));
+  rmSync(pathOf('client'), { recursive: true });
+  cpSync(pathOf('learner-1/tls.key'), pathOf('learner-2/tls.key'));
   expect(await changedBy(init)).toEqual([
     ...['client/ca.crt', 'client/tls.crt', 'client/tls.key', 'learner-2/tls.crt', 'learner-2/tls.key'],
   ]);
@@ -126,8 +86,8 @@ test('renews a certificate with less than 120 days left, with its hosts, and no 
 
 test('hands on a setting of cluster.env and a revocation, and makes the folder of a new member', async () => {
   await init(...LISTS);
-  writeFileSync(join(dir, 'cluster.env'), `${read('cluster.env')}SYNOD_LOG_LEVEL=debug\n`);
-  await ctl('cert', 'revoke', 'client/app', '--dir', join(dir, 'authority'));
+  writeFileSync(pathOf('cluster.env'), `${read('cluster.env')}SYNOD_LOG_LEVEL=debug\n`);
+  await ctl('cert', 'revoke', 'client/app', '--dir', pathOf('authority'));
   await init('--learners', '1-4=node-*.invalid:7301');
   expect(parseEnv(read('acceptor-1/member.env'))).toMatchObject({
     SYNOD_LOG_LEVEL: 'debug',
@@ -137,24 +97,29 @@ test('hands on a setting of cluster.env and a revocation, and makes the folder o
   expect(facts('learner-4').id).toMatch(/learner\/4$/);
 });
 
-test('with a new authority at the top of ca.crt, issues what was deleted, and leaves the rest', async () => {
+test('with a new authority at the top of ca.crt, issues what was deleted, and gives the others only that file', async () => {
   await init(...LISTS);
   mark({ isFinished: true });
   const next = await makeAuthority(record());
   const both = `${next.certificate}\n${read('authority/ca.crt')}`;
-  writeFileSync(join(dir, 'authority/ca.crt'), both);
-  writeFileSync(join(dir, 'authority/ca.key'), next.key);
-  rmSync(join(dir, 'learner-1/tls.crt'));
-  expect(await changedBy(init)).toEqual(['learner-1/ca.crt', 'learner-1/tls.crt', 'learner-1/tls.key']);
-  expect(read('learner-1/ca.crt')).toBe(both);
+  writeFileSync(pathOf('authority/ca.crt'), both);
+  writeFileSync(pathOf('authority/ca.key'), next.key);
+  rmSync(pathOf('learner-1/tls.crt'));
+  const changed = await changedBy(init);
+  expect(changed.filter((path) => !path.endsWith('/ca.crt'))).toEqual(['learner-1/tls.crt', 'learner-1/tls.key']);
+  expect([read('learner-1/ca.crt'), read('acceptor-1/ca.crt')]).toEqual([both, both]);
   const issued = new X509Certificate(read('learner-1/tls.crt'));
   expect(issued.verify(new X509Certificate(next.certificate).publicKey)).toBe(true);
 });
 
 test('an id that was forgotten can be given later, until disks are bound', async () => {
   await init(...LISTS);
+  const drawn = record().cluster;
   expect(await init('--cluster', 'old')).toMatchObject({ code: 0 });
-  expect([record(), facts('acceptor-1').id]).toEqual([{ cluster: 'old', isAdopted: true }, 'spiffe://old/acceptor/1']);
+  expect(record()).toMatchObject({ cluster: 'old', isAdopted: true });
+  const env = parseEnv(read('acceptor-1/member.env'));
+  expect(env).toMatchObject({ SYNOD_CLUSTER: 'old', SYNOD_TLS_ID: `spiffe://${drawn}/{role}/{id}` });
+  expect(facts('acceptor-1').id).toBe(`spiffe://${drawn}/acceptor/1`);
   expect(read('acceptor-1/ca.crt')).toBe(read('authority/ca.crt'));
   for (const bound of [{ disks: { 1: 'a' } }, { disks: undefined, isFinished: true }]) {
     mark(bound);
@@ -167,24 +132,37 @@ test('an id that was forgotten can be given later, until disks are bound', async
   }
 });
 
-test.each([true, false])('the key of an authority that is replaced is kept; with its ca.crt: %s', async (isWhole) => {
+test('an authority of another cluster is used as it is', async () => {
   const { key, certificate } = await makeAuthority({ cluster: 'other' });
-  mkdirSync(join(dir, 'authority'));
-  writeFileSync(join(dir, 'authority/ca.key'), key);
-  if (isWhole) writeFileSync(join(dir, 'authority/ca.crt'), certificate);
-  const { said } = await init(...LISTS);
-  await init('--cluster', 'corrected');
-  const [, name = ''] = /kept there as (\S+)\.key/.exec(said) ?? [];
-  expect([all()[`authority/${name}.key`], all()[`authority/${name}.crt`]]).toEqual([
-    key,
-    isWhole ? certificate : undefined,
-  ]);
+  mkdirSync(pathOf('authority'));
+  writeFileSync(pathOf('authority/ca.key'), key);
+  writeFileSync(pathOf('authority/ca.crt'), certificate);
+  await init(...LISTS);
+  expect([read('authority/ca.key'), facts('client').id]).toEqual([key, 'spiffe://other/client/app']);
+});
+
+test('once members may run, an authority of another trust domain issues nothing', async () => {
+  await init(...LISTS);
+  mark({ isFinished: true });
+  const { key, certificate } = await makeAuthority({ cluster: 'other' });
+  writeFileSync(pathOf('authority/ca.key'), key);
+  writeFileSync(pathOf('authority/ca.crt'), certificate);
+  rmSync(pathOf('learner-1/tls.crt'));
+  expect(await init()).toMatchObject({ code: 1, said: expect.stringContaining('it is that of cluster other') });
+});
+
+test('the key of an authority without its certificate is kept', async () => {
+  const { key } = await makeAuthority({ cluster: 'other' });
+  mkdirSync(pathOf('authority'));
+  writeFileSync(pathOf('authority/ca.key'), key);
+  const [, name = ''] = /kept there as (\S+)\.key/.exec((await init(...LISTS)).said) ?? [];
+  expect(read(`authority/${name}.key`)).toBe(key);
 });
 
 test('keeps its folder out of git, unless that has rules already', async () => {
   await init(...LISTS);
   expect(read('.gitignore')).toBe('*\n');
-  writeFileSync(join(dir, '.gitignore'), '*.key\n');
+  writeFileSync(pathOf('.gitignore'), '*.key\n');
   await init('--cluster', 'corrected');
   expect(read('.gitignore')).toBe('*.key\n');
 });
@@ -192,23 +170,23 @@ test('keeps its folder out of git, unless that has rules already', async () => {
 test('once finished, it says what acceptors with empty disks need', async () => {
   await init(...LISTS);
   mark({ isFinished: true });
-  expect((await ctl('init', '--dir', dir)).said).toMatch(/empty disks.*volumes.*restore.*new cluster.*backup\.md/);
+  expect((await ctl('init', '--dir', pathOf())).said).toMatch(/empty disks.*volumes.*restore.*new cluster.*backup\.md/);
 });
 
 test('without its record, it adopts the id of the settings and keeps the keys', async () => {
   await init(...LISTS);
   const { cluster } = record();
-  writeFileSync(join(dir, 'init.json'), '{');
+  writeFileSync(pathOf('init.json'), '{');
   expect(await init()).toMatchObject({ code: 1, said: expect.stringContaining('init.json is damaged') });
-  rmSync(join(dir, 'init.json'));
+  rmSync(pathOf('init.json'));
   expect(await changedBy(init)).toEqual(['init.json']);
-  expect(record()).toEqual({ cluster, isAdopted: true });
+  expect(record()).toMatchObject({ cluster, isAdopted: true });
 });
 
 test('the cluster.env of a cluster without TLS keeps its id and loses its secret', async () => {
-  writeFileSync(join(dir, 'cluster.env'), 'SYNOD_CLUSTER=prod\nSYNOD_SECRET=what-the-members-shared\n');
+  writeFileSync(pathOf('cluster.env'), 'SYNOD_CLUSTER=prod\nSYNOD_SECRET=what-the-members-shared\n');
   await init(...LISTS);
-  expect(record()).toEqual({ cluster: 'prod', isAdopted: true });
+  expect(record()).toMatchObject({ cluster: 'prod', isAdopted: true });
   expect(Object.values(all()).join()).not.toContain('what-the-members-shared');
 });
 
@@ -237,14 +215,14 @@ test.each([
 test.each(ORDINARY)('cluster.env and the authority with %s give members the same files', async (_, save) => {
   await init(...LISTS);
   const before = read('acceptor-1/member.env');
-  writeFileSync(join(dir, 'cluster.env'), save(read('cluster.env').replace(/^#.*\n/, '')));
-  for (const file of ['authority/ca.crt', 'authority/ca.key']) writeFileSync(join(dir, file), save(read(file)));
+  writeFileSync(pathOf('cluster.env'), save(read('cluster.env').replace(/^#.*\n/, '')));
+  for (const file of ['authority/ca.crt', 'authority/ca.key']) writeFileSync(pathOf(file), save(read(file)));
   expect(await changedBy(init)).not.toContain('acceptor-1/tls.crt');
   expect(await init()).toMatchObject({ code: 0 });
   expect(read('acceptor-1/member.env')).toBe(before);
 });
 
 test.each(OTHER_ENCODINGS)('a cluster.env in %s is refused for that', async (_, save) => {
-  writeFileSync(join(dir, 'cluster.env'), save('SYNOD_CLUSTER=prod\n'));
+  writeFileSync(pathOf('cluster.env'), save('SYNOD_CLUSTER=prod\n'));
   expect(await init(...LISTS)).toEqual({ code: 1, said: expect.stringContaining(NO_UTF8) });
 });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../services/local/certificates.ts';
-import { claimFolder, hasRun, learnersIn, noteRun } from '../../../services/local/folder.ts';
+import { claimFolder, learnersIn } from '../../../services/local/folder.ts';
 import type { ClaimedFolder } from '../../../services/local/folder.ts';
 import { openDiskIdentity } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
@@ -51,9 +51,6 @@ test('a folder gets as many learners as at its first start', async () => {
   await (await claimFolder(folder, { ...SHAPE, learners: 4 }, 7000)).release();
   await startAndStop();
   expect(learnersIn(folder)).toBe(4);
-  // As 0.2.0 wrote it.
-  writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster: 'a'.repeat(32), acceptors: 3 }));
-  expect(learnersIn(folder)).toBe(2);
 });
 
 test('negative control: a folder that holds a letter is foreign to both', async () => {
@@ -67,31 +64,33 @@ test('negative control: a folder that holds a letter is foreign to both', async 
 test('empty mount points are no data of members', async () => {
   mkdirSync(join(folder, 'learner-2'));
   mkdirSync(join(folder, 'acceptor-1', 'lost+found'), { recursive: true });
-  await startAndStop();
-  expect(hasRun(folder)).toBe(false);
+  expect((await startAndStop()).record.isFinished).toBeUndefined();
 });
 
-test('a folder with members but without cluster.json is refused with a file that mends it', async () => {
+test('a folder with members but without init.json is refused with a file that mends it', async () => {
   mkdirSync(join(folder, 'acceptor-1'));
   writeFileSync(join(folder, 'acceptor-1', 'identity.json'), '{}');
   await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(
-    'anew: {"format": 1, "cluster": "ID", "acceptors": N}',
+    'anew: {"cluster": "ID", "isFinished": true, "local": {"acceptors": N, "learners": M}}',
   );
   const cluster = 'a'.repeat(32);
   // As an editor may save it.
-  const text = `\uFEFF${JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors })}\r\n`;
-  writeFileSync(join(folder, 'cluster.json'), text);
-  expect(await startAndStop()).toMatchObject({ cluster });
-  // A restore also writes cluster.json without marking the cluster as new.
-  expect(hasRun(folder)).toBe(true);
+  const text = `\uFEFF${JSON.stringify({ cluster, isFinished: true, local: { acceptors: 3, learners: 2 } })}\r\n`;
+  writeFileSync(join(folder, 'init.json'), text);
+  expect((await startAndStop()).record).toMatchObject({ cluster, isFinished: true });
 });
 
 test('a new cluster has not run until it was ready, however often its start was interrupted', async () => {
   await startAndStop();
-  await startAndStop();
-  expect(hasRun(folder)).toBe(false);
-  noteRun(folder);
-  expect(hasRun(folder)).toBe(true);
+  const { record, save } = await startAndStop();
+  expect(record.isFinished).toBeUndefined();
+  save({ ...record, isFinished: true });
+  expect((await startAndStop()).record).toEqual({ ...record, isFinished: true });
+});
+
+test('the directory of synodctl init is not taken for that of a local cluster', async () => {
+  writeFileSync(join(folder, 'init.json'), JSON.stringify({ cluster: 'a'.repeat(32) }));
+  await expect(startAndStop()).rejects.toThrow('is not a local one');
 });
 
 test('a folder whose logs cannot be written is taken all the same', async () => {
@@ -102,8 +101,8 @@ test('a folder whose logs cannot be written is taken all the same', async () => 
 
 test('a cluster whose id somebody has chosen is refused for that, not for its version', async () => {
   writeFileSync(
-    join(folder, 'cluster.json'),
-    JSON.stringify({ format: 1, cluster: 'second', acceptors: SHAPE.acceptors }),
+    join(folder, 'init.json'),
+    JSON.stringify({ cluster: 'second', local: { acceptors: SHAPE.acceptors } }),
   );
   await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/the cluster "second", but .* --cluster new/);
 });
@@ -134,7 +133,7 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   await expect(startAndStop()).rejects.toThrow('another process uses the data directory');
   expect(readFileSync(lock, 'utf8')).toBe('1 7000 other\n');
   await first.release();
-  await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
+  await expect(startAndStop()).resolves.toMatchObject({ record: first.record });
 });
 
 test('of two starts at the same instant one gets the folder, and the other is told who has it', async () => {
@@ -226,12 +225,12 @@ describe('the certificates of a local cluster', () => {
   const file = (name: string): string => join(folder, 'tls', name);
   /** Whether the learner has another certificate after this harm and the next start. */
   async function isRenewedAfter(harm: () => void): Promise<boolean> {
-    const start = (): Promise<void> => certify(folder, 'test', [{ role: 'learner', id: 1 }]);
+    const start = (): Promise<unknown> => certify(folder, 'test', [{ role: 'learner', id: 1 }]);
     await start();
-    const before = readFileSync(file('learner-1.crt'), 'utf8');
+    const before = readFileSync(file('learner-1/tls.crt'), 'utf8');
     harm();
     await start();
-    const after = readFileSync(file('learner-1.crt'), 'utf8');
+    const after = readFileSync(file('learner-1/tls.crt'), 'utf8');
     expect(after).toContain('BEGIN CERTIFICATE');
     return after !== before;
   }
@@ -242,16 +241,18 @@ describe('the certificates of a local cluster', () => {
     };
 
   test.each([
-    ['an empty certificate', true, () => writeFileSync(file('learner-1.crt'), '')],
-    ['a lost key', true, remove('learner-1.key')],
-    ['the key of another', true, () => writeFileSync(file('learner-1.key'), readFileSync(file('client-app.key')))],
-    ['a lost authority', true, remove('ca.crt', 'ca.key')],
+    ['an empty certificate', true, () => writeFileSync(file('learner-1/tls.crt'), '')],
+    ['a lost key', true, remove('learner-1/tls.key')],
+    ['the key of another', true, () => writeFileSync(file('learner-1/tls.key'), readFileSync(file('client/tls.key')))],
+    ['a lost authority', false, remove('ca.crt', 'ca.key')],
     ['a lost key of the authority', false, remove('ca.key')],
   ])('are renewed after %s: %s', async (_, isRenewed, harm) => {
     expect(await isRenewedAfter(harm)).toBe(isRenewed);
   });
 
   test('that cannot be issued say what to do', async () => {
-    await expect(isRenewedAfter(remove('ca.key', 'learner-1.key'))).rejects.toThrow(/ca\.key\. Repair that, or move /);
+    await expect(isRenewedAfter(remove('ca.key', 'learner-1/tls.key'))).rejects.toThrow(
+      /ca\.key\. Repair that, or move /,
+    );
   });
 });

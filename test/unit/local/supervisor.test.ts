@@ -123,7 +123,7 @@ describe('the acceptors of a changed cluster', () => {
   let data: string;
   beforeEach(() => {
     data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
-    writeFileSync(join(data, 'cluster.json'), JSON.stringify({ format: 1, cluster: OURS, acceptors: 3 }));
+    writeFileSync(join(data, 'init.json'), JSON.stringify({ cluster: OURS, local: { acceptors: 3 } }));
   });
   afterEach(() => rmSync(data, { recursive: true }));
 
@@ -203,7 +203,7 @@ describe('the acceptors of a changed cluster', () => {
 test('a folder that stays counts as gone once it is emptied', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   const empty = isGone(data, inodeOf(data));
-  writeFileSync(join(data, 'cluster.json'), '');
+  writeFileSync(join(data, 'init.json'), '');
   expect([empty, isGone(data, inodeOf(data)), isGone(data, 'another')]).toEqual([true, false, true]);
   rmSync(data, { recursive: true });
 });

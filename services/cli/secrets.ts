@@ -1,13 +1,17 @@
 /** What init makes, in Secrets of its pod's namespace. No manifest has them, so they stay when the workloads are deleted. */
 import { randomBytes } from 'node:crypto';
 import * as z from 'zod';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { CORE, bodyOf, find } from '../../../shared/process/kubernetes.ts';
-import type { Api } from '../../../shared/process/kubernetes.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
-import { addressesOf, membersOf } from './members.ts';
-import { AUTHORITY, OPERATOR, RECORD } from './site.ts';
-import type { Files, Holder, Settings, Site } from './site.ts';
+import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { CORE, bodyOf, find } from '../../shared/process/kubernetes.ts';
+import type { Api } from '../../shared/process/kubernetes.ts';
+import { UsageError } from '../../shared/ops/usage.ts';
+import { AUTHORITY } from '../../shared/ops/cert/keys.ts';
+import type { Files, Holder } from '../../shared/ops/cert/keys.ts';
+import { addressesOf, parseMembers } from '../../shared/ops/directory/members.ts';
+import { RECORD_FILE, formatRecord, parseRecord } from '../../shared/ops/directory/record.ts';
+import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
+import { OPERATOR, RECORD, RECORD_REMEDY } from '../../shared/ops/directory/site.ts';
+import type { Settings, Site } from '../../shared/ops/directory/site.ts';
 
 /** The name of the record in the manifests. Other names have the prefix and the suffix that it has. */
 const USUAL_RECORD = 'synod-init';
@@ -38,6 +42,7 @@ export class Secrets implements Site {
   readonly acceptors: ReadonlyMap<number, string>;
   readonly holders: readonly Holder[];
   settings: Settings = {};
+  record: ClusterRecord | undefined;
   readonly #options: SecretsOptions;
   /** As they were last read or written. */
   readonly #seen = new Map<string, Secret | undefined>();
@@ -45,6 +50,8 @@ export class Secrets implements Site {
   static async open(options: SecretsOptions): Promise<Secrets> {
     const secrets = new Secrets(options);
     secrets.settings = await secrets.read(SETTINGS);
+    const text = (await secrets.read(RECORD))[RECORD_FILE];
+    if (text !== undefined) secrets.record = parseRecord(text, secrets.where(RECORD), RECORD_REMEDY);
     return secrets;
   }
 
@@ -52,7 +59,7 @@ export class Secrets implements Site {
     if (!options.record.includes(USUAL_RECORD))
       throw new UsageError(`--secret must have ${USUAL_RECORD} in it, not ${JSON.stringify(options.record)}`);
     this.#options = options;
-    this.acceptors = addressesOf(membersOf('acceptor', options.acceptors, 'SYNOD_ACCEPTORS'));
+    this.acceptors = addressesOf(parseMembers('acceptor', options.acceptors, 'SYNOD_ACCEPTORS'));
     const { namespace } = options;
     const domains = ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.cluster.local`];
     // All pods of a role mount one Secret. Prometheus calls them by their addresses, and a port-forward as localhost.
@@ -85,6 +92,10 @@ export class Secrets implements Site {
     return `the Secret ${this.#nameOf(name)}`;
   }
 
+  names(): string[] {
+    return this.holders.map(({ name }) => name);
+  }
+
   async read(name: string): Promise<Files> {
     const found = await this.#call(name, 'read', (path) => find(this.#options.api, path, secret));
     this.#seen.set(name, found);
@@ -94,6 +105,16 @@ export class Secrets implements Site {
 
   write(name: string, files: Files): Promise<void> {
     return this.#apply(name, { ...this.#seen.get(name)?.data, ...encoded(files) });
+  }
+
+  async append(text: string): Promise<void> {
+    const { 'ca.crt': ca = '' } = await this.read(AUTHORITY);
+    await this.write(AUTHORITY, { 'ca.crt': ca + text });
+  }
+
+  async save(record: ClusterRecord): Promise<void> {
+    if (record !== this.record) await this.write(RECORD, { [RECORD_FILE]: formatRecord(record) });
+    this.record = record;
   }
 
   async publish(settings: Settings): Promise<undefined> {

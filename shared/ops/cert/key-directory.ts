@@ -1,0 +1,78 @@
+/** Keys in a directory. Each holder has a subdirectory with `ca.crt`, `tls.crt` and `tls.key`, which can be copied to it alone. */
+import { appendFileSync, existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { SynodError, messageOf } from '../../base/errors.ts';
+import { makeFolder, replaceFiles } from '../../process/files.ts';
+import { AUTHORITY, parsePair } from './keys.ts';
+import type { Files, Holder, Keys } from './keys.ts';
+import { factsOf, pemIn } from './read.ts';
+import { convertLoosePairs } from './upgrade/loose-pairs.ts';
+
+export class KeyDirectory implements Keys {
+  readonly dir: string;
+  readonly #authority: string;
+
+  /** `authority` is the directory of `ca.crt` and `ca.key`. Certificates that an earlier release left there are converted. */
+  constructor(dir: string, authority = dir) {
+    this.dir = dir;
+    this.#authority = authority;
+    writing(dir, () => convertLoosePairs(authority, dir));
+  }
+
+  where(name: string): string {
+    return name === AUTHORITY ? this.#authority : join(this.dir, name);
+  }
+
+  names(): string[] {
+    const all = existsSync(this.dir) ? readdirSync(this.dir) : [];
+    return all.filter((name) => existsSync(join(this.dir, name, 'tls.crt')));
+  }
+
+  /** The holders as their certificates describe them. */
+  found(): Holder[] {
+    return this.names().flatMap((name) => {
+      const certificate = parsePair(this.read(name));
+      if (certificate === undefined) return [];
+      const { id, hosts } = factsOf(certificate);
+      return { name, id: id.replace(/^spiffe:\/\/[^/]+\//, ''), hosts };
+    });
+  }
+
+  read(name: string): Files {
+    const found = ['ca.crt', 'ca.key', 'tls.crt', 'tls.key'].flatMap((file) => {
+      const text = pemIn(join(this.where(name), file));
+      return text === undefined ? [] : [[file, text] as const];
+    });
+    return Object.fromEntries(found);
+  }
+
+  /** A file keeps the owner and the mode of the one that it replaces, so that a role under another user can still read it. */
+  write(name: string, files: Files): void {
+    const dir = this.where(name);
+    writing(dir, () => {
+      makeFolder(dir);
+      const drafts = Object.entries(files).map(([file, content]) => {
+        const mode = file.endsWith('.crt') ? 0o644 : 0o600;
+        return { path: join(dir, file), content, mode, inherits: true };
+      });
+      replaceFiles(drafts);
+    });
+  }
+
+  append(text: string): void {
+    const path = join(this.#authority, 'ca.crt');
+    writing(path, () => appendFileSync(path, text, { flush: true }));
+  }
+}
+
+/** Runs a change of files, and turns an error of the system into one that names the path. */
+export function writing(path: string, change: () => void): void {
+  try {
+    change();
+  } catch (error) {
+    if (error instanceof SynodError) throw error;
+    const isBegun = ['rename', 'fsync', 'write'].includes((error as NodeJS.ErrnoException).syscall ?? '');
+    const text = `${path} cannot be written: ${messageOf(error)}`;
+    throw new SynodError('FAILED_PRECONDITION', text, isBegun ? 'unknown' : 'none', error);
+  }
+}

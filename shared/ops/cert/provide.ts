@@ -1,0 +1,118 @@
+/** Creates the authority of a cluster and the certificates of its holders where they are missing, and renews them in time. */
+import { X509Certificate, createHash } from 'node:crypto';
+import { SynodError } from '../../base/errors.ts';
+import { idLine, serialLine } from '../../rpc/tls/revoked.ts';
+import { AUTHORITY, distributeAuthority, isTrusted, parsePair, revokeCurrent, revokedLines } from './keys.ts';
+import type { Files, Holder, Keys } from './keys.ts';
+import { domainOf, isMemberName } from './names.ts';
+import { DAY_MS, clusterOf, dayText, factsOf } from './read.ts';
+
+/** A certificate with less time left is renewed. Milliseconds. */
+const RENEW_MS = 120 * DAY_MS;
+
+export interface Wanted {
+  /** The id of the cluster. */
+  readonly cluster: string;
+  readonly holders: readonly Holder[];
+  /** The trust domain that the members use, if they may be running. Default: that of the authority. */
+  readonly liveDomain?: string | undefined;
+  /** Replaces certificates of other authorities. By default they stay, because the operator may have put them there. */
+  readonly replacesForeign?: boolean;
+  /** How long new certificates are valid. Default: a year. */
+  readonly days?: number | undefined;
+}
+
+/** Changes no certificate if there are some and the authority has no key: those are the operator's own. */
+export async function provideCertificates(keys: Keys, wanted: Wanted, say: (line: string) => void): Promise<void> {
+  const { cluster, holders, liveDomain } = wanted;
+  const held = new Map<Holder, Files>();
+  for (const holder of holders) held.set(holder, await keys.read(holder.name));
+  if (![...held.values()].some((files) => 'tls.crt' in files)) await provideAuthority(keys, cluster, say);
+  await distributeAuthority(keys);
+  const { 'ca.crt': ca, 'ca.key': key } = await keys.read(AUTHORITY);
+  if (key === undefined) {
+    say(`The certificates are neither changed nor renewed, because ${keys.where(AUTHORITY)} has no key.`);
+    return;
+  }
+  const due: Holder[] = [];
+  for (const [holder, files] of held) {
+    const old = parsePair(files);
+    if (old === undefined || !isTrusted(files, ca)) {
+      if (old === undefined || wanted.replacesForeign === true) due.push(holder);
+      continue;
+    }
+    if (liveDomain === undefined && isOfEarlierCluster(old, holder, cluster)) await revokeCurrent(keys, holder.name);
+    const revoked = await revokedLines(keys);
+    const { id, hosts, until } = factsOf(old);
+    if (revoked.has(idLine(id))) say(`Warning: ${holder.id} is revoked, so all members refuse it.`);
+    const fits = id.endsWith(`/${holder.id}`) && holder.hosts.every((host) => hosts.includes(host));
+    if (!fits || until.getTime() - Date.now() < RENEW_MS || revoked.has(serialLine(old.serialNumber)))
+      due.push({ ...holder, hosts: [...holder.hosts, ...hosts] });
+  }
+  for (const [{ name, id }, made] of await issueCertificates(keys, { ...wanted, holders: due }))
+    say(`${keys.where(name)}: a certificate for ${id}, valid until ${dayText(factsOf(made).until)}`);
+}
+
+/**
+ * A restored cluster keeps the authority and its trust domain, so that clients keep their certificates. Only the subject
+ * then tells a member of the old cluster from one of the new.
+ */
+function isOfEarlierCluster({ subject }: X509Certificate, { id }: Holder, cluster: string): boolean {
+  return isMemberName(id) && subject.endsWith(`\nCN=${id}`) && !subject.startsWith(`O=${domainOf(cluster)}\n`);
+}
+
+/** Gives each holder a new key and certificate. Nothing is written unless all of them can be issued. */
+export async function issueCertificates(keys: Keys, wanted: Wanted): Promise<Map<Holder, X509Certificate>> {
+  const { cluster, holders, liveDomain, days } = wanted;
+  if (holders.length === 0) return new Map();
+  const { 'ca.crt': certificate, 'ca.key': key } = await keys.read(AUTHORITY);
+  if (certificate === undefined || key === undefined)
+    throw new SynodError(
+      'NOT_FOUND',
+      `${keys.where(AUTHORITY)} has no ${key === undefined ? 'ca.key' : 'ca.crt'}, which is needed to issue certificates`,
+    );
+  // The library for certificates takes a while to load, and most calls have nothing to issue.
+  const { issue } = await import('./authority.ts');
+  const domain = liveDomain ?? authorityDomain({ 'ca.crt': certificate, 'ca.key': key }) ?? cluster;
+  const pairs = [];
+  for (const holder of holders) {
+    const options = { cluster: domain, organisation: cluster, name: holder.id, hosts: holder.hosts, days };
+    pairs.push({ holder, ...(await issue({ certificate, key }, options)) });
+  }
+  for (const pair of pairs)
+    await keys.write(pair.holder.name, { 'ca.crt': certificate, 'tls.key': pair.key, 'tls.crt': pair.certificate });
+  return new Map(pairs.map((pair) => [pair.holder, new X509Certificate(pair.certificate)]));
+}
+
+/** Keeps a usable authority even if it was made for another cluster, because clients may hold certificates from it. */
+async function provideAuthority(keys: Keys, cluster: string, say: (line: string) => void): Promise<void> {
+  const found = await keys.read(AUTHORITY);
+  if (authorityDomain(found) !== undefined) return;
+  const { 'ca.crt': certificate, 'ca.key': key } = found;
+  if (key) {
+    // The operator may have put the key there, and have no other copy.
+    const name = `replaced-${createHash('sha256').update(key).digest('hex').slice(0, 16)}`;
+    await keys.write(AUTHORITY, { [`${name}.key`]: key, ...(certificate && { [`${name}.crt`]: certificate }) });
+    say(`${keys.where(AUTHORITY)} had no usable authority, and gets one. Its old key is kept there as ${name}.key.`);
+  }
+  const { makeAuthority } = await import('./authority.ts');
+  const made = await makeAuthority({ cluster });
+  await keys.write(AUTHORITY, { 'ca.key': made.key, 'ca.crt': made.certificate });
+}
+
+function authorityDomain({ 'ca.crt': text = '', 'ca.key': key = '' }: Files): string | undefined {
+  const certificate = parsePair({ 'tls.crt': text, 'tls.key': key });
+  return certificate && clusterOf(certificate);
+}
+
+/**
+ * The setting `tls.id` that fits an operator's certificate; undefined where the default does, or its id has a form of its
+ * own. The trust domain is not the cluster's id after a restore, or if cert-manager issued certificates before the id was drawn.
+ */
+export function idFormOf(operator: Files, cluster: string): string | undefined {
+  const certificate = parsePair(operator);
+  if (certificate === undefined)
+    throw new SynodError('FAILED_PRECONDITION', "the operator's tls.crt cannot be read, or does not fit its tls.key");
+  const [, domain] = /^spiffe:\/\/([^/]+)\/operator(?:\/[^/]+)?$/.exec(factsOf(certificate).id) ?? [];
+  return domain === undefined || domain === domainOf(cluster) ? undefined : `spiffe://${domain}/{role}/{id}`;
+}

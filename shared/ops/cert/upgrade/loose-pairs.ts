@@ -1,0 +1,51 @@
+/** Up to 0.3.0, `synodctl cert` and `npm start` wrote each pair beside the authority, as `acceptor-4.crt` and `acceptor-4.key`. */
+import { existsSync, linkSync, readdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
+import type { X509Certificate } from 'node:crypto';
+import { join, relative } from 'node:path';
+import { makeFolder, removeFile, replaceFile, syncFolder } from '../../../process/files.ts';
+import { holderFor, isTrusted, parsePair } from '../keys.ts';
+import type { Files } from '../keys.ts';
+import { factsOf, pemIn } from '../read.ts';
+
+const LOOSE = /^((?:acceptor|proposer|learner|operator|client|reader)(?:-.+)?)\.crt$/;
+const KINDS = ['key', 'crt'];
+
+/**
+ * Moves each such pair into the directory of its holder, unless that has a newer one. The old names become symbolic
+ * links, because settings and scripts still name them. After a crash, the next call finishes the work.
+ */
+export function convertLoosePairs(authority: string, dir: string): void {
+  if (!existsSync(join(authority, 'ca.crt'))) return;
+  for (const entry of readdirSync(authority, { withFileTypes: true })) {
+    const [, name] = LOOSE.exec(entry.name) ?? [];
+    if (name === undefined || !entry.isFile()) continue;
+    const [old, id, ca] = [join(authority, name), name.replace('-', '/'), pemIn(join(authority, 'ca.crt')) ?? ''];
+    const files = readPair(old);
+    const certificate = parsePair(files);
+    if (certificate === undefined || !isTrusted(files, ca) || !factsOf(certificate).id.endsWith(`/${id}`)) continue;
+    const holder = join(dir, holderFor(id).name);
+    // Hard links keep the owner and the mode of the files, so that a role under another user can still read them.
+    if (issuedAt(certificate) > issuedAt(parsePair(readPair(join(holder, 'tls'))))) {
+      makeFolder(holder, statSync(authority).mode & 0o777);
+      replaceFile(join(holder, 'ca.crt'), ca);
+      for (const kind of KINDS) replaceLink(linkSync, `${old}.${kind}`, join(holder, `tls.${kind}`));
+      syncFolder(holder);
+    }
+    for (const kind of KINDS)
+      replaceLink(symlinkSync, relative(authority, join(holder, `tls.${kind}`)), `${old}.${kind}`);
+  }
+}
+
+function readPair(stem: string): Files {
+  return Object.fromEntries(KINDS.map((kind) => [`tls.${kind}`, pemIn(`${stem}.${kind}`) ?? '']));
+}
+
+function issuedAt(certificate: X509Certificate | undefined): number {
+  return certificate === undefined ? 0 : factsOf(certificate).from.getTime();
+}
+
+function replaceLink(link: (target: string, path: string) => void, target: string, path: string): void {
+  removeFile(`${path}.tmp`);
+  link(target, `${path}.tmp`);
+  renameSync(`${path}.tmp`, path);
+}

@@ -1,0 +1,99 @@
+/** Settles the founding lists and the present members of a cluster directory, from its record, `cluster.env` and flags. */
+import { join } from 'node:path';
+import { parseEnv } from 'node:util';
+import { SynodError } from '../../base/errors.ts';
+import { ROLES } from '../../client/local-ports.ts';
+import type { RoleName } from '../../client/local-ports.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
+import { hostPortText } from '../../process/config/values.ts';
+import { revokedLines } from '../cert/keys.ts';
+import { textIn } from '../cert/read.ts';
+import { UsageError } from '../usage.ts';
+import type { ClusterDirectory } from './directory.ts';
+import { formatMembers, learnersBeside, nameOf, parseMembers, variableOf } from './members.ts';
+import { isBound } from './record.ts';
+import type { ClusterRecord, Founders, Member } from './record.ts';
+import { repairAcceptors } from './upgrade/old-records.ts';
+
+/** Lists as the flags `--acceptors`, `--proposers` and `--learners` give them. */
+export type Lists = Readonly<Partial<Founders>>;
+
+/**
+ * Saves `record` with its founders and members. Once disks are bound, it refuses lists that are neither the founders nor
+ * the present members, and changes nothing: acceptors would refuse their data under other founders.
+ */
+export async function settle(directory: ClusterDirectory, record: ClusterRecord, flags: Lists = {}): Promise<void> {
+  const present = await presentMembers(directory);
+  const founders = { acceptors: '', proposers: '', learners: '' };
+  const members: Member[] = [];
+  for (const role of ROLES) {
+    const [flag, shared] = [flags[`${role}s`], directory.settings[variableOf(role)]];
+    const from = flag === undefined && shared !== undefined ? `${variableOf(role)} of cluster.env` : `--${role}s`;
+    const known = knownList(directory, role);
+    const list = flag ?? shared ?? known ?? (role === 'learner' ? learnersBeside(founders.acceptors) : undefined);
+    const given = parseMembers(role, list, from);
+    const text = formatMembers(role, given);
+    if (role === 'acceptor' && flag !== undefined && !isBound(record)) requireAcceptorCount(given.length);
+    const isKnown =
+      known !== undefined && [parseMembers(role, known), present].some((each) => formatMembers(role, each) === text);
+    if (!isKnown && known !== undefined && isBound(record))
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `the cluster began with the ${role}s ${known}, and ${from} names others. That list never changes: ` +
+          'add a machine with synodctl host add, or move one with synodctl host replace',
+      );
+    founders[`${role}s`] = (isKnown ? known : list) ?? '';
+    members.push(...(isKnown ? present.filter((member) => member.role === role) : given));
+  }
+  await retireAbsent(directory, present, members);
+  directory.save({ ...record, founders, members });
+}
+
+function requireAcceptorCount(count: number): void {
+  if (count < ACCEPTORS_MIN || count > ACCEPTORS_MAX)
+    throw new UsageError(`--acceptors names ${count}; a cluster has ${ACCEPTORS_MIN} to ${ACCEPTORS_MAX}`);
+}
+
+/** A directory whose record is lost, or is of 0.3.0, has its founders only in `cluster.env`. */
+function knownList({ record, settings }: ClusterDirectory, role: RoleName): string | undefined {
+  const list = record?.founders?.[`${role}s`] ?? settings[variableOf(role)];
+  return role === 'acceptor' && record?.founders === undefined ? repairAcceptors(list, record) : list;
+}
+
+export async function retireAbsent(
+  directory: ClusterDirectory,
+  before: readonly Member[],
+  after: readonly Member[],
+): Promise<void> {
+  const names = new Set(after.map(nameOf));
+  for (const member of before) if (!names.has(nameOf(member))) await directory.retire(member);
+}
+
+/** Returns a test of whether all certificates of a member's name are revoked. */
+export async function revokedMembers(directory: ClusterDirectory): Promise<(member: Member) => boolean> {
+  const lines = [...(await revokedLines(directory))];
+  return ({ role, id }) => lines.some((line) => line.endsWith(`/${role}/${id}`));
+}
+
+/**
+ * The members of the record, and those that only have a certificate here, such as one from `cert issue acceptor/4`. These
+ * get the first host of their certificate, and the port of their `member.env` or else that of their role.
+ */
+export async function presentMembers(directory: ClusterDirectory): Promise<Member[]> {
+  const isRevoked = await revokedMembers(directory);
+  const first = ROLES.flatMap((role) => {
+    const list = knownList(directory, role);
+    return list === undefined ? [] : parseMembers(role, list, `${variableOf(role)} of cluster.env`);
+  });
+  const listed = directory.record?.members ?? first.filter((member) => !isRevoked(member));
+  const unlisted = directory.found().flatMap(({ name, hosts: [host] }): Member[] => {
+    const [, role, id] = /^(\w+)-(\d+)$/.exec(name) ?? [];
+    const peer = first.find((member) => member.role === role);
+    if (peer === undefined || host === undefined || listed.some((member) => nameOf(member) === name)) return [];
+    const { SYNOD_LISTEN, SYNOD_ZONE: zone } = parseEnv(textIn(join(directory.where(name), 'member.env')) ?? '');
+    const port = Number(/\d+$/.exec(SYNOD_LISTEN ?? peer.address));
+    const member = { role: peer.role, id: Number(id), address: hostPortText({ host, port }), ...(zone && { zone }) };
+    return isRevoked(member) ? [] : [member];
+  });
+  return [...listed, ...unlisted];
+}
