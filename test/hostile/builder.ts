@@ -7,6 +7,7 @@ import type { Configuration } from '../../shared/membership/configuration.ts';
 import { encodeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { ANY_ROLE, writeRole } from '../../shared/wire/codec/header.ts';
 import type { Role } from '../../shared/wire/codec/header.ts';
+import { PROTOCOL } from '../../shared/wire/protocol.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import type { Field } from '../support/reflect.ts';
 import type { Prng } from '../support/prng.ts';
@@ -121,6 +122,7 @@ export class Builder {
             : { configuration: bytes(configuration) }),
           role: number(writeRole(role)),
           ...(id === 0 ? {} : { id: number(id) }),
+          ...(role === 'client' ? {} : { protocol: number(PROTOCOL) }),
           ...(role === 'proposer' ? { incarnation: bytes(incarnation) } : {}),
         });
       case 'synod.v1.Introduction': {
