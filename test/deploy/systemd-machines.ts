@@ -14,11 +14,12 @@ const SYSTEMCTL = `
 start() {
   name=$(echo "\${1#synod-}" | tr @ -)
   user=synod-\${name%-*}
-  install -d -m 0700 -o "$user" "/var/lib/synod/$name"
+  install -d -m 0700 "/var/lib/$HOST/$name"
+  chown -R "$user:" "/var/lib/$HOST/$name"
   # The machines share one network, so a listener on all addresses gets only that of its host.
   settings=$(grep -v '^#' "/etc/synod/$name/member.env" | sed "s/0\\.0\\.0\\.0/$HOST/")
   cd "/etc/synod/$name"
-  env -i $settings SYNOD_DATA="/var/lib/synod/$name" setpriv --reuid "$user" --regid "$user" --init-groups \\
+  env -i $settings SYNOD_DATA="/var/lib/$HOST/$name" setpriv --reuid "$user" --regid "$user" --init-groups \\
     /var/node "/var/opt/$HOST/bin/synod.mjs" "\${name%-*}" </dev/null >>"/var/log/$name" 2>&1 &
   echo $! >"/var/run/$HOST/$1"
 }
@@ -42,13 +43,13 @@ esac`;
 
 const STAND_INS = {
   sudo: 'exec "$@"',
-  ssh: 'export HOST=$1; shift; exec sh -c "$(echo "$*" | sed "s#/opt/synod#/var/opt/$HOST#g")"',
+  ssh: 'export HOST=$1; shift; exec sh -c "$(echo "$*" | sed "s#/opt/synod#/var/opt/$HOST#g; s#/var/lib/synod#/var/lib/$HOST#g")"',
   systemctl: SYSTEMCTL,
 };
 
 /**
- * The link /var/opt/HOST is the /opt/synod of a machine, and /var/run/HOST has the process ids of its units. Before each restart, a line
- * with the cluster's status is added to /var/log/before-restarts.
+ * A machine has its /opt/synod at the link /var/opt/HOST, its /var/lib/synod at /var/lib/HOST, and the process ids of its units in
+ * /var/run/HOST. Members log to /var/log/NAME. Each restart first adds the cluster's status to /var/log/before-restarts.
  */
 export class SystemdMachines {
   readonly machine: Machine;
