@@ -1,21 +1,15 @@
 /** Unary calls that wait for an answer of the machine. One sweep ends all calls whose deadline has passed, so no call needs a timer. */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { NotForgotten } from '../../shared/paxos/acceptor/types.ts';
 import type { Fetched, FromAcceptor } from '../../shared/paxos/messages.ts';
 import type { Clock } from '../../shared/base/clock.ts';
-
-export interface Forgotten {
-  readonly kind: 'forgotten';
-  readonly refused: NotForgotten | undefined;
-}
 
 export interface Inherited {
   readonly kind: 'inherited';
   readonly isStored: boolean;
 }
 
-export type CallAnswer = FromAcceptor | Fetched | Forgotten | Inherited;
+export type CallAnswer = FromAcceptor | Fetched | Inherited;
 
 interface Waiting {
   readonly done: (answer: CallAnswer) => void;

@@ -15,7 +15,7 @@ export const acceptorSettings = z
   .object({
     ...commonSettings,
     acceptors: addressBook.acceptors,
-    // Every role is started with the same list of addresses. An acceptor counts only the learners there, and calls a proposer only if two claim its id, or before a change.
+    // Every role is started with the same list of addresses. An acceptor lets the proposers and learners that are named there join the list of members.
     proposers: optional(addressBook.proposers),
     learners: optional(addressBook.learners),
     ...discoverySettings,

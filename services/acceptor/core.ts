@@ -12,6 +12,7 @@ import type { Accept, Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes }
 import type { Note } from '../../shared/paxos/notes.ts';
 import type { Refusal } from '../../shared/membership/refusals.ts';
 import type { Finding } from '../../shared/membership/roster.ts';
+import type { Voters } from '../../shared/membership/zones.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import type { Journal } from '../../shared/journal/port.ts';
 import type { Log } from '../../shared/base/log.ts';
@@ -26,6 +27,7 @@ import { CALL, Calls } from './calls.ts';
 import { rewritesFor } from './compaction.ts';
 import type { Limits } from './limits.ts';
 import { SpaceWarnings, type JournalSpace } from './space.ts';
+import type { ListedMembers } from './members/listed.ts';
 import { Membership } from './membership.ts';
 import { AcceptorNode } from './node.ts';
 import type { Outgoing } from './node.ts';
@@ -42,21 +44,15 @@ export interface CoreOptions {
   readonly acceptors: readonly number[];
   /** The id of its disk. */
   readonly disk: string;
-  /** How many of them may fail, whichever they are. */
-  readonly losses: number;
-  readonly learners: LearnersOnRecord;
+  /** Their quorum system; undefined if they are too few to have one. */
+  readonly voters: Voters | undefined;
+  readonly members: Pick<ListedMembers, 'isAwaited' | 'holderRule'>;
   readonly limits: Limits;
   readonly journal: Journal;
   /** With the state that the journal held. */
   readonly machine: Acceptor;
   readonly space: JournalSpace;
   readonly roster: RosterState;
-}
-
-/** The learners that belong to the cluster. `ListedLearners` explains both methods. */
-export interface LearnersOnRecord {
-  doubt(learner: number): string | undefined;
-  holdersNeeded(losses: number, recorded: Iterable<number>): number;
 }
 
 /** The streams of proposers. */
@@ -106,6 +102,7 @@ export interface CorePorts {
 
 export class Core {
   readonly id: number;
+  readonly voters: Voters | undefined;
   readonly journal: Journal;
   readonly machine: Acceptor;
   readonly space: JournalSpace;
@@ -132,8 +129,8 @@ export class Core {
     this.journal = journal;
     this.id = options.id;
     this.machine = machine;
-    machine.state.holdersNeeded = () =>
-      options.learners.holdersNeeded(options.losses, machine.state.learnerDisks.keys());
+    this.voters = options.voters;
+    machine.state.holderRule = () => options.members.holderRule(options.voters);
     this.space = options.space;
     this.#warnings = new SpaceWarnings(options.space, machine.state, ports.log, ports.clock);
     this.#slowDisk = new Shortage('memory for the journal queue', ports.log, ports.clock);
@@ -146,10 +143,10 @@ export class Core {
 
   /** Introduces itself. To be called once the server answers introductions. */
   start(): void {
-    const { roster, learners: listed } = this.#options;
+    const { roster, members } = this.#options;
     // A start does not wait for a learner that an operator has taken off the list (R5).
-    const learners = this.machine.state.learners.filter(({ learner }) => listed.doubt(learner) === undefined);
-    learners.sort((a, b) => a.learner - b.learner);
+    const learners = [...this.machine.state.learnerDisks.keys()].filter((learner) => members.isAwaited(learner));
+    learners.sort((a, b) => a - b);
     this.membership.start(roster, this.journal.newest, learners);
     this.#ticker.start();
   }
@@ -317,8 +314,6 @@ export class Core {
       }
       case 'reply-inherit':
         return this.calls.settle(message.to, { kind: 'inherited', isStored: message.isStored });
-      case 'reply-forget':
-        return this.calls.settle(message.to, { kind: 'forgotten', refused: message.refused });
       default:
         assertNever(message);
     }

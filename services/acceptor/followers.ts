@@ -17,7 +17,6 @@ import {
   encodeToLearner,
 } from '../../shared/wire/codec/learner.ts';
 import type { FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
-import type { ListedLearners } from './listed-learners.ts';
 import { MemberStream, type StreamPorts } from './member-stream.ts';
 import { UnsentVotes } from './unsent-votes.ts';
 
@@ -34,6 +33,7 @@ interface Follower {
   readonly token: string;
   readonly learner: number;
   readonly disk: string;
+  readonly zone: string;
   readonly incarnation: string | undefined;
   readonly link: Link;
   /** Whether it wants values with live votes. */
@@ -45,11 +45,8 @@ interface Follower {
   readonly answer: Votes[];
 }
 
-export interface FollowerStatus
-  extends Pick<Follower, 'learner' | 'disk'>, Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'> {
-  /** Why its disk does not count as a holder. */
-  readonly doubt?: string | undefined;
-}
+export type FollowerStatus = Pick<Follower, 'learner' | 'disk' | 'zone'> &
+  Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'>;
 
 /** Before a follower's token: for its own requests, and for the heads of the logs that it has missed. */
 const ASKED = 'f';
@@ -60,16 +57,14 @@ const GATHER_MS = 50;
 
 export class Followers {
   readonly #ports: FollowerPorts;
-  readonly #learners: ListedLearners;
   readonly #byToken = new Map<string, Follower>();
   #next = 0;
   /** The journal position that the published votes depend on. */
   #position = -1;
   #cancelTimer: (() => void) | undefined;
 
-  constructor(ports: FollowerPorts, learners: ListedLearners) {
+  constructor(ports: FollowerPorts) {
     this.#ports = ports;
-    this.#learners = learners;
   }
 
   get size(): number {
@@ -84,16 +79,16 @@ export class Followers {
     return this.#byToken.get(to.slice(1))?.learner;
   }
 
-  *status(): IterableIterator<FollowerStatus> {
-    for (const { learner, disk, link } of this.#byToken.values()) {
+  *status(): Generator<FollowerStatus> {
+    for (const { learner, disk, zone, link } of this.#byToken.values()) {
       const { peer, queuedBytes, heardAt } = link;
-      yield { learner, disk, peer, queuedBytes, heardAt, doubt: this.#learners.doubt(learner) };
+      yield { learner, disk, zone, peer, queuedBytes, heardAt };
     }
   }
 
-  /** The disks of the learners that follow and count as holders. */
-  countedDisks(): string[] {
-    return [...this.status()].flatMap(({ disk, doubt }) => (doubt === undefined ? disk : []));
+  /** The learners that are connected, and still send. */
+  working(): number[] {
+    return [...this.#byToken.values()].flatMap(({ learner, link }) => (link.isHeard ? learner : []));
   }
 
   // ── to learners ──────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -147,6 +142,10 @@ export class Followers {
     for (const { link } of this.#byToken.values()) link.dismiss(newest);
   }
 
+  onMembers(): void {
+    for (const { link } of this.#byToken.values()) link.onMembers();
+  }
+
   #onLost({ learner, missed }: Follower, messages: readonly (ToLearner | Ended)[]): void {
     const wasBehind = missed.size > 0;
     // Clients can have a learner ask for any name, so a log without slots is not remembered.
@@ -178,11 +177,13 @@ export class Followers {
       bytesOf: (frame) => frame.length,
       encodeNotice: encodeFollowNotice,
       onAhead: (header) => {
-        if (this.#learners.doubt(header.id) === undefined) this.#ports.onOvertaken(header);
+        if (this.#ports.members().findRefusal({ role: 'learner', id: header.id }) === undefined)
+          this.#ports.onOvertaken(header);
       },
+      encodeWelcome: encodeFollowWelcome,
+      check: ({ hello }) => this.#check(hello as FollowHello),
       greet: ({ hello }) => {
         follower = this.#admit(hello as FollowHello, link);
-        stream.send(encodeFollowWelcome(this.#ports.core().welcome()));
       },
       onFrame: ({ messages }) => {
         for (const message of messages) this.#onMessage(follower, message);
@@ -196,15 +197,34 @@ export class Followers {
     return link;
   }
 
+  /** Throws unless this acceptor takes part. What the learner remembers of it counts even while it does not vote yet (R5). */
+  #check({ header, acceptor, learnerDisk, remembered, roster }: FollowHello): void {
+    const { id: learner, incarnation } = header;
+    const core = this.#ports.core();
+    const refuse = (why: string): SynodError => new SynodError('FAILED_PRECONDITION', why);
+    const running = [...this.#byToken.values()].find((each) => each.learner === learner && each.link.isHeard);
+    // Its record is about another acceptor, and says nothing against this one.
+    if (acceptor !== core.id)
+      throw refuse(
+        `this is acceptor ${core.id}, and learner ${learner} has its address for acceptor ${acceptor}. DNS may be late. If this lasts, correct --acceptors there`,
+      );
+    if (running !== undefined && running.disk !== learnerDisk)
+      throw refuse(
+        `learner ${learner} is connected with disk ${running.disk}, and this is disk ${learnerDisk}: two processes have the same --id, or the one before has just gone`,
+      );
+    core.membership.admitLearner({ learner, remembered, roster });
+    // A copy of a data directory has the same disk id, and what one process holds must not count for the other.
+    if (running !== undefined && running.incarnation !== incarnation)
+      throw refuse(
+        `learner ${learner} runs already, with the same disk, from ${running.link.peer}: two processes have the same --id, and one runs on a copy of the other's data directory`,
+      );
+  }
+
   /** A learner has one stream, and the newer one counts. */
   #admit(hello: FollowHello, link: Link): Follower {
-    const { clock, timing, log } = this.#ports;
     const { id: learner, incarnation } = hello.header;
-    const { learnerDisk: disk, values } = hello;
+    const { learnerDisk: disk, values, zone = '' } = hello;
     const before = [...this.#byToken.values()].find((each) => each.learner === learner);
-    // A start whose host vanished closes nothing, but falls silent. One that runs sends a probe every tick.
-    const isRunning = before !== undefined && clock.now() - before.link.heardAt < 3 * timing.tickMs;
-    this.#learners.admit(hello, this.#ports.core(), isRunning ? { ...before, peer: before.link.peer } : undefined);
     const why =
       before?.incarnation === incarnation
         ? 'it opened another stream'
@@ -213,30 +233,21 @@ export class Followers {
 
     const token = String(this.#next++);
     const [unsent, missed] = [new UnsentVotes(), new Set<string>()];
-    const follower = { token, learner, disk, incarnation, link, values, unsent, missed, answer: [] };
+    const follower = { token, learner, disk, zone, incarnation, link, values, unsent, missed, answer: [] };
     this.#byToken.set(token, follower);
-    const reason = this.#learners.doubt(learner);
-    link.post({
-      kind: 'learner-joined',
-      from: ASKED + token,
-      disk,
-      learner: reason === undefined ? learner : undefined,
-    });
-    log.info({ learner, disk, values, peer: link.peer }, 'a learner connected');
-    if (reason !== undefined)
-      log.warn({ learner, reason }, 'the disk of a learner does not count as a holder of trimmed values');
+    link.post({ kind: 'learner-joined', from: ASKED + token, disk, learner });
+    this.#ports.log.info({ learner, disk, values, peer: link.peer }, 'a learner connected');
     return follower;
   }
 
   #onMessage(follower: Follower, message: FromLearner): void {
-    const { learner, disk, link } = follower;
+    const { disk, link } = follower;
     const from = ASKED + follower.token;
     if (message.kind === 'wish') follower.values = message.values;
     else if (message.kind === 'awaited') {
       follower.unsent.onAwaited(message);
       if (follower.unsent.isDue) this.#sendVotes(follower);
     } else if (message.kind === 'tip?') link.post({ kind: 'question', from, message });
-    else if (message.kind === 'fetch' || this.#learners.doubt(learner) === undefined)
-      link.post({ kind: 'learner', from, disk, message });
+    else link.post({ kind: 'learner', from, disk, message });
   }
 }

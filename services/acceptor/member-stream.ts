@@ -7,12 +7,15 @@ import { SynodError } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import { checkHeader, type Expected, type Header } from '../../shared/wire/codec/header.ts';
+import type { Welcome } from '../../shared/wire/codec/introduction.ts';
 import { encodePulse, type Pulsed } from '../../shared/wire/codec/pulse.ts';
 import { StreamWriter, type StreamWriterOptions } from '../../shared/wire/stream-writer.ts';
 import type { Core } from './core.ts';
+import type { ListedMembers } from './members/listed.ts';
 
 /** What the streams need from the acceptor. */
 export interface StreamPorts {
@@ -22,6 +25,7 @@ export interface StreamPorts {
   readonly later: () => Configuration | undefined;
   /** The acceptor in that configuration. Throws UNAVAILABLE if it is no member of it. */
   readonly core: () => Core;
+  readonly members: () => Pick<ListedMembers, 'chosen' | 'findRefusal'>;
   readonly windowBytes: number;
   readonly timing: Timing;
   readonly clock: Clock;
@@ -39,9 +43,12 @@ export interface Protocol<Frame, Message> extends Pick<
   readonly decode: (bytes: Buffer) => Frame;
   readonly headerOf: (first: Frame) => Header | undefined;
   readonly encodeNotice: (newest: Configuration) => Buffer;
+  readonly encodeWelcome: (welcome: Welcome | undefined, members: ClusterMembers | undefined) => Buffer;
   /** The hello names a configuration that this acceptor has not heard of. */
   readonly onAhead?: (header: Header) => void;
-  /** Lets the member in and welcomes it, or throws. */
+  /** Throws unless the acceptor takes part. It comes first, because the record of a learner counts even if that learner is refused (R5). */
+  readonly check: (first: Frame) => void;
+  /** Lets a member of the list in, or throws. */
   readonly greet: (first: Frame, header: Header) => void;
   readonly onFrame: (frame: Frame) => void;
   /** Only after `greet` has succeeded. */
@@ -61,6 +68,8 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     | { readonly kind: 'open' } = { kind: 'new' };
   /** The id of the configuration that its hello named. */
   #configuration: string | undefined;
+  /** The id of the member, from its hello. */
+  #id = 0;
   #cancelTimer = (): void => undefined;
 
   constructor(stream: Stream<Buffer>, ports: StreamPorts, protocol: Protocol<Frame, Message>) {
@@ -117,6 +126,28 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     this.#writer.end(this.#protocol.encodeNotice(newest));
   }
 
+  /** R18: a new list of members is chosen. The stream of a member that has left it ends. */
+  onMembers(): void {
+    const refusal = this.#findRefusal();
+    if (refusal === undefined) this.#sendMembers(undefined);
+    else this.fail(refusal);
+  }
+
+  /** The list goes past the window, because nobody would ask for it again. */
+  #sendMembers(welcome: Welcome | undefined): void {
+    const { chosen } = this.#ports.members();
+    this.#stream.send(this.#protocol.encodeWelcome(welcome, chosen.number === 0 ? undefined : chosen));
+  }
+
+  #findRefusal(): SynodError | undefined {
+    return this.#ports.members().findRefusal({ role: this.#protocol.role, id: this.#id });
+  }
+
+  /** Whether the member still sends. A start whose host has vanished closes nothing, but one that runs sends a frame every tick. */
+  get isHeard(): boolean {
+    return this.#ports.clock.now() - this.heardAt < 3 * this.#ports.timing.tickMs;
+  }
+
   fail(error: unknown): void {
     this.#close();
     this.#writer.close();
@@ -150,7 +181,12 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
         [this.#protocol.role],
         this.#stream,
       ).configuration;
+      this.#protocol.check(frame);
+      this.#id = header.id;
+      const refusal = this.#findRefusal();
+      if (refusal !== undefined) throw refusal;
       this.#protocol.greet(frame, header);
+      this.#sendMembers(this.#ports.core().welcome());
       this.#state = { kind: 'open' };
       this.#onFrame(frame);
     } catch (error) {

@@ -24,7 +24,6 @@ import type {
   RosterSettings,
   Standing,
 } from '../../shared/membership/roster.ts';
-import type { RecordedLearner } from '../../shared/paxos/messages.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import { isShortage } from '../../shared/base/disk.ts';
 import { Shortage } from '../../shared/base/shortage.ts';
@@ -69,7 +68,6 @@ export class Membership {
   readonly #failures = new Map<number, string>();
   /** The learners that were refused for another roster. */
   readonly #foreign = new Set<number>();
-  #learners: readonly RecordedLearner[] = [];
   #token = 0;
   /** When to warn if the disk is still empty; never before the start, or a second time. */
   #warnAt = Infinity;
@@ -121,10 +119,9 @@ export class Membership {
   }
 
   /** First, once. `position` is the newest one found on the disk. A majority of `learners` must answer before it speaks. */
-  start(state: RosterState, position: number, learners: readonly RecordedLearner[] = []): void {
-    this.#learners = learners;
+  start(state: RosterState, position: number, learners: readonly number[] = []): void {
     this.#warnAt = this.#ports.clock.now() + EMPTY_WARN_MS;
-    this.#step({ kind: 'started', state, position, learners: learners.map(({ learner }) => learner) });
+    this.#step({ kind: 'started', state, position, learners });
   }
 
   tick(): void {
@@ -170,16 +167,12 @@ export class Membership {
     this.admit();
   }
 
-  /** No longer waits for a learner, given by its id or its disk. Returns that disk; undefined if it did not wait for it. */
-  excuse(who: number | string): string | undefined {
-    const { missingLearners } = this.#keeper;
-    const found = this.#learners.find(
-      ({ learner, disk }) => missingLearners.includes(learner) && [learner, disk].includes(who),
-    );
-    if (found === undefined) return undefined;
-    this.#ports.log.warn({ ...found }, 'an operator has this start go on without a learner');
-    this.#step({ kind: 'excuse', learner: found.learner });
-    return found.disk;
+  /** This start no longer waits for the learners that leave the cluster. Returns whether it waited for one of them. */
+  excuse(isLeaving: (learner: number) => boolean): boolean {
+    const learners = this.#keeper.missingLearners.filter(isLeaving);
+    if (learners.length > 0) this.#ports.log.warn({ learners }, 'an operator has this start go on without learners');
+    for (const learner of learners) this.#step({ kind: 'excuse', learner });
+    return learners.length > 0;
   }
 
   /** R17: its configuration is closed. */

@@ -22,7 +22,13 @@ interface Session {
   /** What the acceptor addresses its answers to. */
   readonly token: string;
   readonly owner: Owner;
+  readonly zone: string;
   readonly link: Link;
+}
+
+interface SessionStatus extends Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'> {
+  readonly proposer: number;
+  readonly zone: string;
 }
 
 export class Sessions {
@@ -41,9 +47,14 @@ export class Sessions {
     return this.#byToken.size;
   }
 
-  *status(): IterableIterator<{ readonly proposer: number } & Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'>> {
-    for (const { owner, link } of this.#byToken.values())
-      yield { proposer: owner.proposer, peer: link.peer, queuedBytes: link.queuedBytes, heardAt: link.heardAt };
+  *status(): Generator<SessionStatus> {
+    for (const { owner, zone, link } of this.#byToken.values())
+      yield { proposer: owner.proposer, zone, peer: link.peer, queuedBytes: link.queuedBytes, heardAt: link.heardAt };
+  }
+
+  /** The proposers that are connected, and still send. */
+  working(): number[] {
+    return [...this.#byToken.values()].flatMap(({ owner, link }) => (link.isHeard ? owner.proposer : []));
   }
 
   open(stream: Stream<Buffer>): Listener<Buffer> {
@@ -55,10 +66,11 @@ export class Sessions {
       frame: (messages) => encodeFromAcceptor(joinAccepted(messages)),
       bytesOf,
       encodeNotice: encodeSessionNotice,
-      greet: (_, header) => {
-        session = { token: `s${this.#next++}`, owner: ownerOf(header), link };
+      encodeWelcome: encodeSessionWelcome,
+      check: () => this.#ports.core().membership.admit(),
+      greet: ({ zone = '' }, header) => {
+        session = { token: `s${this.#next++}`, owner: ownerOf(header), zone, link };
         this.#admit(session);
-        stream.send(encodeSessionWelcome(this.#ports.core().welcome()));
       },
       onFrame: ({ messages }) => {
         const { token: from, owner } = session;
@@ -79,10 +91,13 @@ export class Sessions {
     for (const { link } of this.#byToken.values()) link.dismiss(newest);
   }
 
+  onMembers(): void {
+    for (const { link } of this.#byToken.values()) link.onMembers();
+  }
+
   /** A proposer has one session, and the newer one counts. */
   #admit(session: Session): void {
     const { owner, link } = session;
-    this.#ports.core().membership.admit();
     const before = [...this.#byToken.values()].find((each) => each.owner.proposer === owner.proposer);
     if (before?.owner.incarnation === owner.incarnation) {
       // It is not gone, so it keeps the grace period of the logs that it leads.

@@ -6,8 +6,10 @@ import { rosterOf } from '../../shared/membership/configuration.ts';
 import { remember, sameDisks, sameStart } from '../../shared/membership/introduction.ts';
 import { foreignLearner } from '../../shared/membership/refusals.ts';
 import type { Disks, Remembered } from '../../shared/membership/introduction.ts';
+import { findMember } from '../../shared/membership/member-list.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import { PROBE, PROBE_ID } from '../../shared/paxos/messages.ts';
-import type { RecordedLearner, Tip, ToLearner } from '../../shared/paxos/messages.ts';
+import type { Tip, ToLearner } from '../../shared/paxos/messages.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../shared/base/clock.ts';
@@ -17,6 +19,8 @@ import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/co
 import type { Welcome } from '../../shared/wire/codec/introduction.ts';
 
 export interface AcceptorsPorts {
+  /** This learner's number. */
+  readonly id: number;
   /** The acceptors' ids, in the order of the configuration; everywhere else an acceptor is its position in this list. */
   readonly ids: readonly number[];
   /** The position of the acceptor that is asked for values first. */
@@ -33,6 +37,10 @@ export interface AcceptorsPorts {
   /** An acceptor has dropped a log that was ended. */
   readonly onEnded: (acceptor: number, log: string) => void;
   readonly onUp: (acceptor: number) => void;
+  /** An acceptor has shown a list of members that is newer than the one on this disk. */
+  readonly onMembers: (members: ClusterMembers) => void;
+  /** An acceptor is heard or has a new list of members, so it may lack reports of what this learner holds. */
+  readonly onUnreported: (acceptor: number) => void;
   readonly onDown: (acceptor: number) => void;
   readonly onFatal: (error: unknown) => void;
 }
@@ -53,8 +61,8 @@ export interface HeardAcceptor {
   unheard: { said: number; probes: number } | undefined;
   /** Until then another acceptor is asked for values, because this one fell behind the rest. */
   slowUntil: number;
-  /** The learners that it has recorded; undefined until it has answered a probe on this stream, with all logs inherited. */
-  learners: readonly RecordedLearner[] | undefined;
+  /** The number of the newest list of members that it has shown on this stream. */
+  memberList: number;
 }
 
 /** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
@@ -94,7 +102,7 @@ export class Acceptors {
       unanswered: 0,
       unheard: undefined,
       slowUntil: -Infinity,
-      learners: undefined,
+      memberList: 0,
     }));
   }
 
@@ -178,9 +186,12 @@ export class Acceptors {
     return later === undefined ? this.#ports.replica.known.roster() : rosterOf(later);
   }
 
-  /** Sends a message to an acceptor. False, and nothing is sent, while that acceptor is not heard. */
+  /** Sends a message to an acceptor. False, and nothing is sent, while that acceptor is not heard, or must not get such a message. */
   send(acceptor: number, message: FromLearner): boolean {
-    return this.all[acceptor]?.state === 'heard' && this.#ports.send(acceptor, message);
+    const to = this.all[acceptor];
+    if (to?.state !== 'heard') return false;
+    const isReport = message.kind === 'held' || message.kind === 'ended';
+    return (!isReport || this.#mayReportTo(to)) && this.#ports.send(acceptor, message);
   }
 
   /** The same to all that are heard. */
@@ -196,7 +207,6 @@ export class Acceptors {
     from.state = 'down';
     from.start = undefined;
     from.unheard = undefined;
-    from.learners = undefined;
     from.reason = reason;
     this.#ports.onDown(acceptor);
     this.#chooseSource();
@@ -211,6 +221,8 @@ export class Acceptors {
     try {
       if (frame.welcome !== undefined) this.#onWelcome(from, frame.welcome);
       if (from.state !== 'heard' || from.start === undefined) return;
+      if (frame.members !== undefined) this.#onMembers(from, frame.members);
+      if (frame.members !== undefined || frame.welcome !== undefined) this.#ports.onUnreported(acceptor);
       if (frame.position > from.start.position) {
         from.start = { ...from.start, position: frame.position };
         this.#ports.replica.known.remember(from.id, from.start);
@@ -228,18 +240,27 @@ export class Acceptors {
   #onTip(from: HeardAcceptor, tip: Tip): void {
     if (tip.id !== PROBE_ID) return this.#ports.onTip(from.position, tip);
     if (tip.isIncomplete === true) return;
-    from.learners = tip.learners ?? [];
     const bit = 1 << from.position;
     if ((this.#named & bit) === 0) this.#ports.soon(() => (this.#named |= this.all.includes(from) ? bit : 0));
   }
 
+  #onMembers(from: HeardAcceptor, members: ClusterMembers): void {
+    const { replica, onMembers, onFatal } = this.#ports;
+    from.memberList = Math.max(from.memberList, members.number);
+    if (members.number <= (replica.known.members()?.number ?? 0)) return;
+    replica.known.keepMembers(members);
+    replica.save().catch(onFatal);
+    onMembers(members);
+  }
+
   /**
-   * The learners that may hold trimmed values (R10), once for each acceptor that has recorded them. Undefined until a phase-1 quorum has
-   * named them: it has an acceptor in common with each quorum that a learner has followed.
+   * R18: whether an acceptor may hear what this learner holds. One with an older list could add that to the last report of a learner that
+   * has been removed. And while this learner is not listed, acceptors drop its reports.
    */
-  recordedLearners(quorum: QuorumSystem): RecordedLearner[] | undefined {
-    const named = this.all.reduce((set, each) => (each.learners === undefined ? set : set | (1 << each.position)), 0);
-    return quorum.isPhase1(named) ? this.all.flatMap(({ learners }) => learners ?? []) : undefined;
+  #mayReportTo({ memberList }: HeardAcceptor): boolean {
+    const { replica, id } = this.#ports;
+    const list = replica.known.members();
+    return list === undefined || (memberList >= list.number && findMember(list, { role: 'learner', id }) !== undefined);
   }
 
   /** Call it every tick. Gives every acceptor something to answer. It also tells them that this start still runs. */
@@ -276,6 +297,7 @@ export class Acceptors {
     }
     from.state = 'heard';
     from.start = kept;
+    from.memberList = 0;
     from.reason = '';
     log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
     const first = roster === undefined ? welcome.roster : undefined;

@@ -10,6 +10,7 @@ import type { LearnerEffect } from '../../shared/paxos/learner-events.ts';
 import type { LearnerOptions } from '../../shared/paxos/learner-options.ts';
 import { idsOf, quorumOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
@@ -50,8 +51,6 @@ import { FollowedLogs } from './followed-logs.ts';
 import { ReadIndex } from './read-index.ts';
 import { Waiting } from './waiting.ts';
 
-import type { RecordedLearner } from '../../shared/paxos/messages.ts';
-
 export interface LearnerNodeOptions {
   /** This learner's number, from 1. */
   readonly id: number;
@@ -70,8 +69,6 @@ export interface LearnerNodeOptions {
   readonly queueBytesMax: number;
   /** Bytes of the entries of all logs with a state machine. Default: `KEPT_BYTES_MAX`. */
   readonly keptBytesMax?: number;
-  /** See `MissingPorts`. */
-  readonly hasDns?: boolean;
   readonly machine?: Partial<LearnerOptions>;
   readonly copies?: Partial<CopyLimits>;
 }
@@ -92,6 +89,8 @@ export interface LearnerNodePorts extends CopierPorts {
   readonly toLearner: (learner: number, comparisons: Comparisons) => void;
   /** All other learners, also those that are not connected. Default: `learners`. */
   readonly others?: () => readonly number[];
+  /** A newer list of members is chosen (R18). */
+  readonly onMembers?: (members: ClusterMembers) => void;
   /** Asks a proposer to complete the slots [from, to) of a log. */
   readonly fillGap: (log: string, from: number, to: number) => void;
   /** Why chosen slots are not applied yet, for people. */
@@ -198,11 +197,7 @@ export class LearnerNode {
     this.comparison = new Comparison(this, ports.toLearner);
     this.copier = new Copier(this, ports);
     this.copies = new CopySource(this, clock);
-    this.missing = new MissingLogs(this, {
-      id,
-      hasDns: options.hasDns === true,
-      others: ports.others ?? ports.learners,
-    });
+    this.missing = new MissingLogs(this, ports.others ?? ports.learners);
 
     this.retention = new Retention(this, keptBytesMax, ports.onFatal);
     this.ended = new EndedLogs(this, clock);
@@ -268,11 +263,6 @@ export class LearnerNode {
   }
 
   // ── questions ──────────────────────────────────────────────────────────────────────────────────────────────────────
-
-  /** The learners that acceptors have recorded; undefined until a quorum has named them. */
-  get recordedLearners(): readonly RecordedLearner[] | undefined {
-    return this.acceptors.recordedLearners(this.quorum);
-  }
 
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
@@ -441,6 +431,7 @@ export class LearnerNode {
     const { clock, log, soon, toAcceptor: send, onFatal } = this.#ports;
     return new Acceptors({
       ...{
+        id: this.id,
         ids: this.#options.acceptors,
         preferred: this.#preferredAcceptor,
         replica: this.replica,
@@ -458,9 +449,10 @@ export class LearnerNode {
       onTip: (acceptor, tip) => this.#readIndex.onTip(acceptor, tip),
       onUp: (acceptor) => {
         for (const message of this.#awaited.all()) this.acceptors.send(acceptor, message);
-        this.#held.tellAll(acceptor);
         this.#readIndex.onUp(acceptor);
       },
+      onMembers: (members) => this.#ports.onMembers?.(members),
+      onUnreported: (acceptor) => this.#held.tellAll(acceptor),
       onDown: (acceptor) => this.applier.post({ kind: 'acceptor-down', acceptor }),
     });
   }

@@ -106,9 +106,10 @@ export class Readiness {
     // Probes are no values.
     const logs = missing.toCopy().filter((log) => !isProbeLog(log));
     if (logs.length === 0) return true;
-    const alone = this.#ports.connected().length === 0 ? 'no other learner is connected' : undefined;
+    const connected = this.#ports.connected();
+    const alone = connected.length === 0 ? 'no other learner is connected' : undefined;
     const what = `copying logs from other learners: ${logs.length} to go, such as log ${JSON.stringify(logs[0])}`;
-    return [what, alone, missing.whyAbsent()].filter((part) => part !== undefined).join('; ');
+    return [what, alone, missing.describeAbsent(connected)].filter((part) => part !== undefined).join('; ');
   }
 
   #checkModules(): true | string {

@@ -1,5 +1,6 @@
 /** The settings that several roles share, so that they read the same everywhere. */
 import { messageOf } from '../base/errors.ts';
+import { ZONE_FORM, ZONE_NAME } from '../membership/member-list.ts';
 import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../paxos/quorum/setting.ts';
 import { ID_MAX } from '../process/config/values.ts';
 import { isSecret } from '../rpc/membership-secret.ts';
@@ -54,6 +55,13 @@ export const commonSettings = {
     must: '1 to 64 letters, digits, dots, dashes or underscores',
   }),
   id: integer({ describe: 'the number of this process within its role', min: 1, max: ID_MAX }),
+  zone: optional(
+    text({
+      describe: 'the zone of this member: a set of machines that may fail together',
+      pattern: ZONE_NAME,
+      must: ZONE_FORM,
+    }),
+  ),
   listen: hostPort({ describe: 'the address for gRPC' }),
   http: optional(
     hostPort({ describe: 'the address for metrics and health (default: the gRPC host, and the gRPC port + 1000)' }),
@@ -118,8 +126,8 @@ export const commonSettings = {
 /** Where the others are. */
 export const addressBook = {
   acceptors: endpoints({ describe: 'all acceptors of the cluster; the same ids for all roles' }),
-  proposers: members({ describe: 'all proposers, or their DNS name' }),
-  learners: members({ describe: 'all learners, or their DNS name' }),
+  proposers: members({ describe: 'the proposers, or their DNS name; the list of members in the cluster decides' }),
+  learners: members({ describe: 'the learners, or their DNS name; the list of members in the cluster decides' }),
 };
 
 /** How members are found whose list is `dns:…`. */
@@ -131,7 +139,8 @@ export const discoverySettings = {
     max: 60_000,
   }),
   'discovery.forget': duration({
-    describe: 'a member that does not respond, and that DNS does not list, is forgotten after this time',
+    describe:
+      'the address of a member that does not respond, and that DNS does not list, is forgotten after this time; a proposer then leaves the list of members',
     default: '5m',
     min: 100,
   }),

@@ -34,6 +34,8 @@ export interface Configuration {
   readonly by: string;
   readonly change: string;
   readonly atMs: number;
+  /** The number of the list of members when it was chosen; absent if there was none. An acceptor with an older list does not vote on a further change. */
+  readonly memberList?: number;
 }
 
 /** How many configurations an acceptor remembers. */
@@ -49,9 +51,12 @@ export function idOf({
   by,
   change,
   atMs,
+  memberList = 0,
 }: Omit<Configuration, 'id'>): string {
   const listed = members.map(({ acceptor, disk, address, isPinned }) => [acceptor, disk, address, isPinned]);
-  return hashOf([number, previous, origin, listed, quorum, by, change, atMs]).slice(0, 16);
+  // Configurations that a release has stored have no such number, and must keep their ids.
+  const added = memberList === 0 ? [] : [memberList];
+  return hashOf([number, previous, origin, listed, quorum, by, change, atMs, ...added]).slice(0, 16);
 }
 
 function hashOf(value: unknown): string {
@@ -74,13 +79,19 @@ export function firstConfiguration(
 /** What may follow a configuration. Throws INVALID_ARGUMENT if the quorum system does not fit the members, or two of them share a disk. */
 export function successorOf(
   present: Configuration,
-  next: Pick<Configuration, 'members' | 'quorum' | 'by' | 'change' | 'atMs'>,
+  next: Pick<Configuration, 'members' | 'quorum' | 'by' | 'change' | 'atMs' | 'memberList'>,
 ): Configuration {
   const members = [...next.members].sort((a, b) => a.acceptor - b.acceptor);
   checkMembers(members);
   const { setting: quorum } = quorumOf({ members, quorum: next.quorum });
-  const { by, change, atMs } = next;
-  const rest = { number: present.number + 1, previous: present.id, members, quorum };
+  const { by, change, atMs, memberList = 0 } = next;
+  const rest = {
+    number: present.number + 1,
+    previous: present.id,
+    members,
+    quorum,
+    ...(memberList > 0 && { memberList }),
+  };
   return { ...rest, by, change, atMs, id: idOf({ ...rest, by, change, atMs }) };
 }
 
@@ -161,6 +172,6 @@ export function isNewer(told: Configuration, known: Configuration | undefined): 
 
 /** Whether both follow the same configuration, and have the same members and quorum system. */
 export function isSameChange(a: Configuration, b: Configuration): boolean {
-  const plain = { origin: '', by: '', change: '', atMs: 0 };
+  const plain = { origin: '', by: '', change: '', atMs: 0, memberList: 0 };
   return idOf({ ...a, ...plain }) === idOf({ ...b, ...plain });
 }

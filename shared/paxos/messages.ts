@@ -292,15 +292,13 @@ export interface Tip {
   readonly tip: number;
   /** Only in the answer to a probe: the acceptor has not inherited all logs yet (R17). */
   readonly isIncomplete?: true;
-  /** Only in the answer to a probe. */
-  readonly learners?: readonly RecordedLearner[];
 }
 
 /** The id of the question with which a learner probes an acceptor. Those of reads begin at 1. */
 export const PROBE_ID = 0;
 export const PROBE = { kind: 'tip?', log: 'synod.probe', id: PROBE_ID } as const;
 
-/** A learner with its latest disk, which may hold trimmed values (R10). Acceptors keep it durably until that disk is forgotten. */
+/** A learner with its latest disk, which may hold trimmed values (R10). Acceptors keep it durably. */
 export interface RecordedLearner {
   readonly learner: number;
   readonly disk: string;
@@ -331,6 +329,7 @@ export type AcceptorRecord =
   | { readonly kind: 'any'; readonly log: string; readonly ballot: Ballot; readonly from: number }
   | { readonly kind: 'floor'; readonly log: string; readonly floor: number }
   | ({ readonly kind: 'learner' } & RecordedLearner)
+  /** Only journals of a release have this record, which deletes that of a learner. */
   | { readonly kind: 'forget'; readonly learnerDisk: string }
   /** A log was ended: nothing of it is kept but its tombstone, so that its name is not used again. */
   | { readonly kind: 'ended'; readonly log: string }

@@ -21,6 +21,8 @@ export interface Heartbeat {
   /** Number of logs that the sender leads, and the exclusive or of 32-bit hashes over (log, ballot). */
   readonly ledCount: number;
   readonly ledDigest: number;
+  /** The sender is in the zone that the cluster prefers for its leaders, and is able to lead. */
+  readonly isPreferred?: true;
 }
 
 /** The logs that the sender began or ceased to lead; with `full`, all logs that it leads. */

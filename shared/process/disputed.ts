@@ -8,8 +8,6 @@ import type { ListKind } from './kept-list.ts';
 export interface DisputedDigests {
   readonly mine: string;
   readonly theirs: readonly (readonly [learner: number, digest: string])[];
-  /** See `Dispute`. */
-  readonly learners?: number;
 }
 
 /** Without `digests`, the log goes on, but no other learner has agreed with it yet. */
@@ -27,9 +25,9 @@ export const DISPUTED: ListKind<Disputed> = {
 };
 
 function areDigests(given: unknown): boolean {
-  const { mine, theirs, learners = 0 } = (given ?? {}) as Record<string, unknown>;
+  const { mine, theirs } = (given ?? {}) as Record<string, unknown>;
   const isPair = (each: unknown): boolean => Array.isArray(each) && Number.isSafeInteger(each[0]) && isDigest(each[1]);
-  return isDigest(mine) && Array.isArray(theirs) && theirs.every(isPair) && Number.isSafeInteger(learners);
+  return isDigest(mine) && Array.isArray(theirs) && theirs.every(isPair);
 }
 
 function isDigest(given: unknown): boolean {

@@ -1,10 +1,11 @@
 /**
- * Acceptors tell one another every second where they stand. That is how all hear of a new configuration (R17), and how an empty disk in
- * the place of a member is noticed.
+ * Acceptors tell one another every second where they stand. That is how all hear of a new configuration (R17) or list of members (R18),
+ * and how an empty disk in the place of a member is noticed.
  */
 import { holdBothQuorums, quorumOf } from '../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
 import { changeText } from '../membership/differences.ts';
+import type { ClusterMembers } from '../membership/member-list.ts';
 import { WAY_OUT } from '../membership/refusals.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Standing } from '../wire/codec/succession.ts';
@@ -22,13 +23,19 @@ export interface Own {
   readonly history: readonly Configuration[];
   /** A successor that has its vote. */
   readonly proposed: Configuration | undefined;
+  /** The newest list of members that it knows to be chosen, and the list that it goes by. They differ only before the first is chosen. */
+  readonly members: { readonly chosen: ClusterMembers; readonly list: ClusterMembers };
   /** The acceptors in its settings. */
   readonly listed: readonly Endpoint[];
+  /** Throws UNAVAILABLE while it starts or stops. */
+  requireRunning(): void;
   /** Where it reaches an acceptor. */
   addressOf(endpoint: Endpoint): string;
   peerOf(endpoint: Endpoint): Peer;
   /** Takes note of configurations that are chosen. */
   learn(history: readonly Configuration[]): void;
+  /** Takes note of a list of members that is chosen. Call `learn` first. */
+  learnMembers(members: ClusterMembers): void;
   /** Takes note of a successor that some acceptor has voted for. */
   heardOfVote(successor: Configuration): void;
 }
@@ -94,6 +101,11 @@ export class Contacts {
       : withoutQuorum(this.#own.history, newest, unreachable);
   }
 
+  /** Where those of these acceptors stand that have answered lately, on the disks that they should have. */
+  standings(members: readonly ConfigurationMember[]): Standing[] {
+    return members.flatMap((member) => (this.#hasAnswered(member) ? (this.heard(member)?.standing ?? []) : []));
+  }
+
   #hasAnswered(member: ConfigurationMember): boolean {
     const heard = this.heard(member);
     return heard?.standing.disk === member.disk && this.#clock.now() - heard.at <= FORMER_MS;
@@ -131,10 +143,15 @@ export class Contacts {
   async exchange(endpoint: Endpoint, reserve = false): Promise<Standing> {
     const own = this.#own;
     const number = own.history.at(-1)?.number ?? 0;
-    const knows = !reserve && (this.heard(endpoint)?.standing.number ?? 0) >= number;
-    const { standing, history, proposed } = await own
-      .peerOf(endpoint)
-      .exchange({ number, history: knows ? [] : own.history, reserve });
+    const { chosen } = own.members;
+    const known = this.heard(endpoint)?.standing;
+    const { standing, history, proposed, members } = await own.peerOf(endpoint).exchange({
+      number,
+      history: !reserve && (known?.number ?? 0) >= number ? [] : own.history,
+      reserve,
+      memberList: chosen.number,
+      members: (known?.memberList ?? 0) < chosen.number ? chosen : undefined,
+    });
     const [before, at] = [this.heard(endpoint), this.#clock.now()];
     this.#heard.set(this.#key(endpoint), {
       standing,
@@ -142,6 +159,7 @@ export class Contacts {
       at,
     });
     own.learn(history);
+    if (members !== undefined) own.learnMembers(members);
     if (proposed !== undefined) own.heardOfVote(proposed);
     return standing;
   }

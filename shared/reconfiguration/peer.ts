@@ -3,7 +3,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Ballot } from '../paxos/ballot.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { Introduction, IntroductionAnswer } from '../membership/introduction.ts';
-import type { Register } from '../membership/successor.ts';
+import type { Decree, Register, Successor } from '../membership/successor.ts';
 import type { Exchange, Exchanged, HandedOver, Listed, Listing, Wanted } from '../wire/codec/succession.ts';
 
 /** A configuration as a header names it. */
@@ -13,8 +13,8 @@ export type Named = Pick<Configuration, 'id' | 'number'>;
 export interface Peer {
   introduce(configuration: Named, introduction: Introduction): Promise<IntroductionAnswer>;
   exchange(request: Exchange): Promise<Exchanged>;
-  /** Phase 1 on the successor of the configuration with this id; with a successor, phase 2. */
-  ballot(configuration: string, ballot: Ballot, successor?: Configuration): Promise<Register & { disk: string }>;
+  /** Phase 1 of a decree; with a successor, phase 2. */
+  ballot(decree: Decree, ballot: Ballot, successor?: Successor): Promise<Register & { disk: string }>;
   list(request: Listing): Promise<Listed>;
   /** `number`: of the configuration in which the caller inherits. */
   handOver(number: number, logs: readonly Wanted[]): Promise<HandedOver>;

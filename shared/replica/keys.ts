@@ -9,7 +9,7 @@
  *   acceptor    id                     what this learner knows of its starts (`known-acceptors.ts`)
  *   machine     log, key               a row of the log's state machine
  *   leftover    log                    nothing of this number is needed any more, and its rows are being removed
- *   roster      0 or 1                 the disks of the acceptors; the newest configuration
+ *   roster      0, 1 or 2              the disks of the acceptors; the newest configuration; the newest list of members
  *   store       log, key               a row of the log's store (`shared/kv/rows.ts`)
  */
 import { briefBytes, INLINE_BYTES_MAX, numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
@@ -58,6 +58,7 @@ export const keys = {
   leftover: (log: number): Uint8Array => newKey(KINDS.leftover, log, 0),
   roster: (): Uint8Array => newKey(KINDS.roster, 0, 0),
   configuration: (): Uint8Array => newKey(KINDS.roster, 1, 0),
+  members: (): Uint8Array => newKey(KINDS.roster, 2, 0),
   /** The key that has `rest` after the kind and the log. */
   content: (kind: number, log: number, rest: Uint8Array): Uint8Array => {
     const key = newKey(kind, log, rest.length);

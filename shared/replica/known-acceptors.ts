@@ -1,12 +1,13 @@
 /**
- * What a learner's disk knows of the acceptors: their roster and their starts (R5), and the newest configuration (R17). A change is
- * durable no later than anything that is applied after it. A damaged row counts as none: the acceptors supply it again, and are
+ * What a learner's disk knows of the acceptors: their roster and their starts (R5), the newest configuration (R17), and
+ * the newest list of members (R18). A change is durable no later than anything that is applied after it. A damaged row counts as none: the acceptors supply it again, and are
  * still compared with the records of others.
  */
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { decodeJson, encodeJson } from '../machine/json.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { Disks, Remembered } from '../membership/introduction.ts';
+import type { ClusterMembers } from '../membership/member-list.ts';
 import { keys, KINDS, numberInKey } from './keys.ts';
 import { DAMAGED } from './rows.ts';
 import type { Rows } from './rows.ts';
@@ -17,6 +18,7 @@ export class KnownAcceptors {
   #isChanged = false;
   #roster: Disks | undefined;
   #later: Configuration | undefined;
+  #members: ClusterMembers | undefined;
 
   constructor(rows: Rows) {
     this.#rows = rows;
@@ -25,12 +27,13 @@ export class KnownAcceptors {
       const from = new ByteReader(value, 'the record of an acceptor');
       this.#acceptors.set(numberInKey(key), { start: from.varint(), draw: from.varint(), position: from.varint() - 1 });
     }
-    const [roster, later] = [keys.roster(), keys.configuration()].map((key) => {
+    const [roster, later, members] = [keys.roster(), keys.configuration(), keys.members()].map((key) => {
       const row = rows.get(key) ?? DAMAGED;
       return row === DAMAGED ? undefined : decodeJson(row);
     });
     this.#roster = roster === undefined ? undefined : new Map(roster as [number, string][]);
     this.#later = later as Configuration | undefined;
+    this.#members = members as ClusterMembers | undefined;
   }
 
   /** Every frame of votes changes a record, so the rows are written only by `writeRecords`. */
@@ -70,6 +73,16 @@ export class KnownAcceptors {
   /** The newest configuration; undefined while that is the first. */
   later(): Configuration | undefined {
     return this.#later;
+  }
+
+  /** The newest list of members; undefined before an acceptor has shown one. */
+  members(): ClusterMembers | undefined {
+    return this.#members;
+  }
+
+  keepMembers(members: ClusterMembers): void {
+    this.#rows.put(keys.members(), encodeJson(members));
+    this.#members = members;
   }
 
   /** Acceptors count their starts anew in each configuration, so the records of the last one go. */

@@ -37,9 +37,9 @@ export const RIGHTS: Rights = new Map([
     initialise: OPERATE,
     introduce: ['acceptor'],
     tip: READ,
-    // Operators ask a learner, which tells all acceptors.
+    // Operators call ForgetLearner at a learner, which passes it on.
     forget: ['learner'],
-    excuse: ['learner'],
+    excuse: ['acceptor'],
     status: READ,
     logs: READ,
   }),
@@ -47,6 +47,7 @@ export const RIGHTS: Rights = new Map([
     get: READ,
     plan: OPERATE,
     change: OPERATE,
+    changeMembers: OPERATE,
     exchange: ['acceptor'],
     ballot: ['acceptor'],
     list: ['acceptor'],

@@ -2,7 +2,8 @@
  * What a member can do to a cluster with correct messages, because members believe one another (docs/run/security.md). A fuzzer that said such
  * things would find nothing else, so these messages are left out. Everything else must do no harm.
  */
-import { readAddress, readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
+import { readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
+import { readAddress } from '../../shared/wire/codec/fields.ts';
 import { readRemembered } from '../../shared/wire/codec/introduction.ts';
 import { FollowRequest, Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService, IntroduceRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';

@@ -6,8 +6,11 @@ import type { OpenedJournal } from '../../shared/journal/index.ts';
 import type { Core, CorePorts } from '../../services/acceptor/core.ts';
 import { Followers, type FollowerPorts } from '../../services/acceptor/followers.ts';
 import type { Limits } from '../../services/acceptor/limits.ts';
-import { copiesOfTrimmed } from '../../services/acceptor/grpc/status.ts';
-import { ListedLearners } from '../../services/acceptor/listed-learners.ts';
+import { changeMembers, excuse, type MembersChanged } from '../../services/acceptor/members/removal.ts';
+import { listConnected } from '../../services/acceptor/members/reconciler.ts';
+import { countCopies } from '../../services/acceptor/members/survival.ts';
+import type { MembersChange } from '../../shared/membership/member-list.ts';
+import type { NamedMembers } from '../../services/acceptor/members/listed.ts';
 import type { Outgoing } from '../../services/acceptor/node.ts';
 import { Sessions } from '../../services/acceptor/sessions.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
@@ -21,7 +24,7 @@ import { acceptorLimits, schedulerOn } from '../support/acceptor.ts';
 import { MemoryStream } from '../support/calls.ts';
 import { Configurations, type ConfigurationsPorts } from '../../services/acceptor/reconfiguration/configurations.ts';
 import type { DataDirectory } from '../../services/acceptor/reconfiguration/epoch.ts';
-import type { Peer } from '../../shared/reconfiguration/peer.ts';
+import { CALL_MS, type Peer } from '../../shared/reconfiguration/peer.ts';
 import { PROBE } from '../../shared/paxos/messages.ts';
 import { AcceptorTrace } from '../../services/acceptor/trace.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
@@ -32,7 +35,7 @@ import type { Log } from '../../shared/base/log.ts';
 import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { FIRST } from './changes/chain.ts';
-import { peerOf, watchAnswers, type Caller } from './changes/peer.ts';
+import { call, peerOf, watchAnswers, type Caller } from './changes/peer.ts';
 import { SimDisk } from './disk.ts';
 import type { SimLearner } from './learner.ts';
 import { hex, SimNode, type World } from './node.ts';
@@ -53,10 +56,9 @@ export function addressOf(acceptor: number): string {
 }
 
 export class SimAcceptor extends SimNode {
+  readonly role = 'acceptor' as const;
   readonly id: number;
   disk = new SimDisk();
-  /** It is out for good: its disk was lost, or may be older than anybody can know. */
-  isOut = false;
   /** It spoke at least once, so the roster of the cluster is complete. */
   hasSpoken = false;
   /** What runs once the disk is read. */
@@ -66,6 +68,7 @@ export class SimAcceptor extends SimNode {
   #spokeIn = 0;
   /** What the answers of others to this start remembered of it, in the first configuration. */
   #told: Remembered[] = [];
+  #caller: Caller | undefined;
   #sessions: Sessions | undefined;
   #followers: Followers | undefined;
   /** By the start of a proposer, and by the name of a learner. */
@@ -190,19 +193,13 @@ export class SimAcceptor extends SimNode {
     this.#write(this.#proposerLinks.get(key) as Link, encodeToAcceptor([event.message]));
   }
 
-  /** An operator has a learner's disk forgotten. */
-  forget(disk: string): void {
-    if (!this.isSpeaking) return;
-    const { world } = this;
-    this.#core?.calls
-      .ask(1_000, (from) => ({ kind: 'forget', from, disk, force: false }))
-      .then(
-        (answer) => {
-          if (answer.kind === 'forgotten')
-            world.count(answer.refused === undefined ? 'learner forgotten' : 'forgetting refused');
-        },
-        () => undefined, // the disk was too slow, and the operator asks again
-      );
+  /** An operator changes the list of members here. Call it only while this acceptor runs. */
+  changeMembers(change: MembersChange): Promise<MembersChanged> {
+    const caller = this.#caller as Caller;
+    return changeMembers(this.own as Configurations, change, 'one', ({ acceptor }, leaving) => {
+      const to = this.world.acceptors[acceptor - 1] as SimAcceptor;
+      return call(caller, to, CALL_MS.exchange, async (own) => excuse(own, to.#followers as Followers, leaving), false);
+    });
   }
 
   #owner(): { cluster: string; configuration: string; role: string; id: number } {
@@ -212,7 +209,7 @@ export class SimAcceptor extends SimNode {
   /** What its status reports as the copies of trimmed values; undefined unless it is complete in this configuration. */
   copiesIn(number: number): number | undefined {
     const core = this.isSettledIn(number) ? this.own?.core : undefined;
-    return core && copiesOfTrimmed(core.machine.state, this.#followers?.countedDisks() ?? []);
+    return core && countCopies(core.machine.state, this.#followers?.working() ?? []);
   }
 
   // ── the start ────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -259,13 +256,27 @@ export class SimAcceptor extends SimNode {
         },
         incarnation: hex(world.stream(`${this.name} start ${start}`), 16),
         replaceAfterMs: world.setup.changes?.replaceAfterMs,
-        learners: new ListedLearners({ isFixed: true, members: new Map(world.learners.map(({ id }) => [id, ''])) }),
+        members: { learner: this.#namedLearners(), zone: this.zone },
         limits,
       },
       this.#ports(start, limits),
     );
     await own.open();
     if (this.lives(start)) this.#run(own);
+  }
+
+  /** DNS names only the learners that run. */
+  #namedLearners(): NamedMembers {
+    const { learners, setup } = this.world;
+    const isFixed = setup.hasDns !== true;
+    return {
+      isFixed,
+      isAsked: true,
+      isSettled: true,
+      get members() {
+        return new Map(learners.filter(({ isUp }) => isUp || isFixed).map(({ id, name }) => [id, `${name}:7000`]));
+      },
+    };
   }
 
   /** Shows the oracle what each journal brings back. */
@@ -325,7 +336,16 @@ export class SimAcceptor extends SimNode {
     const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const prng = world.stream(`${this.name} calls ${start}`);
     const caller = { acceptor: this, clock: this.clock(), lives: () => this.lives(start), prng };
+    const hasList = world.setup.changes?.hasList === true || world.setup.hasDns === true;
+    this.#caller = caller;
     return {
+      ...(hasList && { connected: () => listConnected(this.#sessions as Sessions, this.#followers as Followers) }),
+      onMembers: () => {
+        if (!this.lives(start) || this.own === undefined) return;
+        world.chain.believedMembers(this.own.members.chosen);
+        this.#sessions?.onMembers();
+        this.#followers?.onMembers();
+      },
       ...(tracer === undefined ? {} : { trace: this.#trace(tracer) }),
       clock: this.clock(),
       random: { next: () => this.prng.next() },
@@ -381,6 +401,7 @@ export class SimAcceptor extends SimNode {
         if (this.#core === undefined) throw new SynodError('UNAVAILABLE', 'it is no member');
         return this.#core;
       },
+      members: () => (this.own as Configurations).members,
       windowBytes: limits.windowBytes,
       timing: DEFAULT_TIMING,
       clock: this.clock(),
@@ -390,7 +411,7 @@ export class SimAcceptor extends SimNode {
       dropped: () => undefined,
     };
     const sessions = (this.#sessions = new Sessions(ports));
-    const followers = (this.#followers = new Followers(ports, new ListedLearners()));
+    const followers = (this.#followers = new Followers(ports));
     const leaves = (effect: Outgoing): boolean => {
       if (this.lives(start)) this.#judging(() => this.#judgeLeaving(effect));
       return this.lives(start);
@@ -560,12 +581,13 @@ export class SimAcceptor extends SimNode {
     const onReceived = (bytes: Buffer): void => {
       // A bad entry comes from a proposer that is not in this world.
       if (to === undefined) return;
-      const { messages, configuration } = decodeSessionResponse(bytes);
+      const { messages, configuration, members } = decodeSessionResponse(bytes);
+      if (members !== undefined) this.send(to, () => to.hearMembers(members));
       for (const message of messages) this.send(to, () => to.hear(number, { kind: 'acceptor', from, message }));
       if (configuration !== undefined) this.send(to, () => to.reconfigure(configuration));
     };
     const link = new MemoryStream<Buffer, Buffer>({ onReceived }).open((stream) => sessions.open(stream));
-    this.#write(link, encodeSessionHello(this.#header('proposer', id, incarnation)));
+    this.#write(link, encodeSessionHello(this.#header('proposer', id, incarnation), to?.zone));
     return link;
   }
 
@@ -608,7 +630,15 @@ export class SimAcceptor extends SimNode {
     const header = this.#header('learner', learner.id);
     this.#write(
       link,
-      encodeFollowHello({ header, learnerDisk: own.disk, acceptor: this.id, values, remembered, roster }),
+      encodeFollowHello({
+        header,
+        learnerDisk: own.disk,
+        acceptor: this.id,
+        values,
+        remembered,
+        roster,
+        zone: learner.zone,
+      }),
     );
   }
 

@@ -39,7 +39,6 @@ export const SOMETIMES: readonly string[] = [
   'catch-up below the floor',
   'log stopped',
   'new learner',
-  'learner forgotten',
   'read answered',
   'read without answer',
   // the store
@@ -120,6 +119,10 @@ export const IN_CHANGES: readonly string[] = [
   'a disk is lost',
   'machines lost: 1',
   'machines lost: 2',
+  'a list of members is chosen',
+  'a zone is lost',
+  'a restarted acceptor is freed',
+  'a leader yields to the preferred zone',
   'an acceptor is switched off',
   'struck while it reserves',
   'struck while it copies',

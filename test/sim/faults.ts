@@ -6,13 +6,14 @@ import { ballotIn, CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Accept } from '../../shared/paxos/messages.ts';
 import { CLUSTER, SimAcceptor } from './acceptor.ts';
 import { Operator } from './changes/operator.ts';
+import { ZoneOperator } from './changes/zones.ts';
 import type { SimClient, SimReader } from './client.ts';
 import type { Damage } from './disk.ts';
 import { SimDisk } from './disk.ts';
 import { SimInit } from './init.ts';
 import type { SimLearner } from './learner.ts';
 import type { World } from './node.ts';
-import type { Part } from './plan.ts';
+import type { Doing, Part } from './plan.ts';
 import type { QuorumSets } from './quorums.ts';
 import type { SimProposer } from './proposer.ts';
 import type { StoreClients } from './store/clients.ts';
@@ -24,6 +25,7 @@ const VERDICT_MS = 400;
 
 export class Faults {
   readonly operator: Operator;
+  readonly zones: ZoneOperator;
   readonly init: SimInit;
   readonly #world: World;
   readonly #clients: readonly SimClient[];
@@ -34,8 +36,7 @@ export class Faults {
   readonly #prng: Prng;
   readonly #cuts: string[] = [];
   #isOver = false;
-  /** Learner disks that are gone and that acceptors are to forget, and where that was said. */
-  readonly #gone: string[] = [];
+  #hasWiped = false;
 
   constructor(
     world: World,
@@ -53,9 +54,11 @@ export class Faults {
     this.#store = store;
     this.#prng = world.stream('faults');
     this.init = new SimInit(world, { cluster: CLUSTER });
-    this.operator = new Operator(world, (doing) => {
+    const act = (doing: Doing): void => {
       this.#do({ at: world.schedule.now, ...doing });
-    });
+    };
+    this.operator = new Operator(world, act);
+    this.zones = new ZoneOperator(world, act);
   }
 
   /** Schedules a part. */
@@ -93,13 +96,16 @@ export class Faults {
       case 'retire':
       case 'ambush':
         return this.operator.do(part);
+      case 'prefer-zone':
+      case 'lose-zone':
+        return this.zones.do(part);
       case 'init':
         if (part.record !== 'kept')
           this.init.record = { cluster: CLUSTER, ...(part.record === 'adopted' && { isAdopted: true }) };
         return this.init.run();
       case 'excuse':
         world.stir();
-        for (const { own } of world.acceptors) own?.core?.membership.excuse(part.learner);
+        for (const { own } of world.acceptors) own?.core?.membership.excuse((learner) => learner === part.learner);
         return;
       case 'read':
         return this.#reader.read(part.log, part.learner);
@@ -187,7 +193,7 @@ export class Faults {
   }
 
   #start(node: Node): void {
-    if (node.isUp || (node instanceof SimAcceptor && (node.isOut || node.disk.damage !== undefined))) return;
+    if (node.isUp || node.isOut || (node instanceof SimAcceptor && node.disk.damage !== undefined)) return;
     node.start();
   }
 
@@ -224,25 +230,12 @@ export class Faults {
     // An operator does this only where another disk holds what acceptors no longer have.
     const others = learners.filter((l) => l !== learner);
     const isHeld = (other: SimLearner): boolean => [...floors].every(([log, floor]) => other.durable(log) >= floor);
-    if (learner === undefined || this.#gone.length > 0 || !others.some(isHeld)) return;
+    if (learner === undefined || this.#hasWiped || !others.some(isHeld)) return;
     if (learner.isUp) learner.crash('kill');
-    this.#gone.push(learner.wipe());
+    learner.wipe();
+    this.#hasWiped = true;
     this.#world.count('new learner');
     learner.start();
-    this.#forget();
-  }
-
-  /** The operator tells the acceptors to forget the disk that is gone, until all did. */
-  #forget(): void {
-    const { acceptors, schedule, network } = this.#world;
-    for (const disk of this.#gone)
-      for (const acceptor of acceptors)
-        network.send('operator', acceptor.name, () => {
-          acceptor.receive(() => {
-            acceptor.forget(disk);
-          });
-        });
-    if (!this.#isOver) schedule.after(700, () => this.#forget());
   }
 
   // ── the network ──────────────────────────────────────────────────────────────────────────────────────────────────────

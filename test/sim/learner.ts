@@ -13,6 +13,7 @@ import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
 import { LearnerNode, type LearnerNodePorts } from '../../services/learner/node.ts';
 import { LearnerTrace } from '../../services/learner/trace.ts';
 import { isNewer, quorumOf, type Configuration } from '../../shared/membership/configuration.ts';
+import { listedIds } from '../../shared/membership/member-list.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import type { RowDisk } from '../../shared/replica/disk.ts';
@@ -67,6 +68,7 @@ interface SessionTable {
 }
 
 export class SimLearner extends SimNode {
+  readonly role = 'learner' as const;
   readonly id: number;
   #rows = new MemoryDisk();
   /** The number of its disk: it is replaced when the learner is made anew. */
@@ -149,13 +151,11 @@ export class SimLearner extends SimNode {
     else this.#rows.crash(this.prng);
   }
 
-  /** Its disk is replaced by an empty one. To be called while it is down. Returns the disk that is gone. */
-  wipe(): string {
-    const gone = this.disk;
+  /** Its disk is replaced by an empty one. To be called while it is down. */
+  wipe(): void {
     this.#disk++;
     this.#rows = new MemoryDisk();
     this.#heldAtEnd.clear();
-    return gone;
   }
 
   /** One row of a log changes on its disk. */
@@ -253,14 +253,13 @@ export class SimLearner extends SimNode {
         checkMs: 500,
         queueBytesMax: prng.pick([POSITION_BYTES * world.acceptors.length, 1_000_000]),
         compareMs: 200,
-        hasDns: world.setup.hasDns === true,
         machine: { windowSlots: 60, fetchSlots: 25 },
         copies: { nearSlots: 20, aheadSlots: 30, partBytes: 500 },
       },
       this.#nodePorts(),
     );
-    node.agreement.setLearners(this.#listed().length + 1, true);
     this.#node = node;
+    this.#countLearners();
     if (world.setup.store !== undefined) this.#startStore(node, world.setup.store);
     node.start();
     this.every(25, () => {
@@ -348,6 +347,10 @@ export class SimLearner extends SimNode {
         this.#compare(id, comparisons);
       },
       learners: () => this.#listed(),
+      onMembers: (members) => {
+        world.chain.believedMembers(members);
+        this.#countLearners();
+      },
       copy: (from, question) => this.#copy(from, { ...question, layout: COPY_LAYOUT }),
       fillGap: (log, from, to) => {
         const proposer = prng.pick(world.proposers);
@@ -556,19 +559,28 @@ export class SimLearner extends SimNode {
   /** The other learners that this one knows. */
   #listed(): number[] {
     const { learners, setup } = this.world;
-    return learners.filter((each) => each !== this && (each.isUp || setup.hasDns !== true)).map(({ id }) => id);
+    const list = this.#node?.replica.known.members();
+    const named = learners.filter(({ isUp }) => isUp || setup.hasDns !== true).map(({ id }) => id);
+    return (list === undefined ? named : listedIds(list, 'learner')).filter((id) => id !== this.id);
+  }
+
+  #countLearners(): void {
+    const knowsAll = this.world.setup.hasDns !== true || this.#node?.replica.known.members() !== undefined;
+    this.#node?.agreement.setLearners(this.#listed().length + 1, knowsAll);
   }
 
   /** A learner that gives a log up for lost is ready, and so tells the operator that no other disk is needed. */
   #lookUp(node: LearnerNode): void {
     const { world } = this;
-    node.agreement.setLearners(this.#listed().length + 1, true);
+    this.#countLearners();
     node.acceptors.probe();
     for (const log of node.missing.lost(this.#listed())) {
       const holder = world.learners.find((other) => other.durable(log) > this.durable(log));
       if (holder !== undefined) world.violation(`R10: ${this.name} takes ${log} for lost, and ${holder.name} holds it`);
     }
-    const absent = /^learner \d+/.exec(node.missing.whyAbsent() ?? '')?.[0];
+    const absent = /^learner \d+/.exec(
+      node.missing.describeAbsent(world.learners.flatMap(({ id, isUp }) => (isUp ? id : []))) ?? '',
+    )?.[0];
     if (absent !== undefined && node.missing.toCopy(this.#listed()).length > 0)
       world.count(`${this.name} waits for ${absent}`);
   }

@@ -62,6 +62,10 @@ export abstract class SimNode {
   readonly name: string;
   readonly prng: Prng;
   isUp = false;
+  /** It is not started again: its disk was lost, or may be older than anybody can know. */
+  isOut = false;
+  abstract readonly role: 'acceptor' | 'proposer' | 'learner';
+  abstract readonly id: number;
   /** Which start this is: what was scheduled for an older one is dropped. */
   #start = 0;
   /** The node's clock: a rate, and an offset that changes at every start, so that nobody relies on a common time. */
@@ -70,6 +74,11 @@ export abstract class SimNode {
   #stalledUntil = 0;
   #effectsLeft = Infinity;
   #onDeath: () => void = () => undefined;
+
+  /** It is empty in seeds without zones. */
+  get zone(): string {
+    return this.world.setup.zones?.[this.role][this.id - 1] ?? '';
+  }
 
   constructor(world: World, name: string) {
     this.world = world;

@@ -243,7 +243,6 @@ export class Oracle {
         return;
       }
       case 'reply-inherit':
-      case 'reply-forget':
     }
   }
 

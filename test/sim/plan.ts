@@ -6,8 +6,10 @@ import type { CounterCommand } from '../../shared/machine/counters.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import type { RetentionCommand } from '../../shared/machine/retention.ts';
 import { Prng } from '../support/prng.ts';
-import { hasChanges, losesMachines, withChanges, withLostMachines } from './changes/plan.ts';
+import { hasChanges, losesMachines, withChanges, withListChanges, withLostMachines } from './changes/plan.ts';
 import type { ChangeDoing, ChangesSetup } from './changes/plan.ts';
+import { drawLayout, hasZones, withLostZone } from './changes/zones.ts';
+import type { ZoneDoing, Zones } from './changes/zones.ts';
 import { hex } from './node.ts';
 import { drawQuorums, QuorumSets, type SimQuorums } from './quorums.ts';
 import { drawStore, drawStoreSetup, type StoreDoing, type StoreSetup } from './store/plan.ts';
@@ -39,8 +41,9 @@ export interface Setup {
   readonly barely: boolean;
   /** Most Accepts that finish slots below a watermark are lost, so that leaders are asked for the same slots again. */
   readonly losesFinishing?: boolean;
-  /** Learners find one another by DNS, which lists only those that run. */
+  /** The settings name the learners by DNS, which lists only those that run. */
   readonly hasDns?: boolean;
+  readonly zones?: Zones;
   /** Undefined: nobody uses the store. */
   readonly store: StoreSetup | undefined;
   /** Undefined: the first configuration stays. */
@@ -104,7 +107,8 @@ export type Doing =
   /** One row changes on the disk of a learner. */
   | { readonly kind: 'rot'; readonly learner: number }
   | StoreDoing
-  | ChangeDoing;
+  | ChangeDoing
+  | ZoneDoing;
 
 export type Part = { readonly at: number } & Doing;
 
@@ -154,10 +158,12 @@ export const COUNTERS = 'counters';
 /** Draws a plan. The same seed gives the same plan on every machine. */
 export function drawPlan(seed: number): Plan {
   const plain = drawPlain(seed);
-  if (!hasChanges(seed)) return plain;
+  if (!hasChanges(seed) && !hasZones(seed)) return plain;
   const prng = new Prng(seed ^ CHANGES_STREAM);
-  const { setup, parts } = withChanges(prng, plain, (among) => drawFault(prng, among));
-  return { seed, setup, parts: inTime(losesMachines(seed) ? withLostMachines(prng, setup, parts) : parts) };
+  const drawn = (hasZones(seed) ? withLostZone : withChanges)(prng, plain, (among) => drawFault(prng, among));
+  if (losesMachines(seed)) drawn.parts = withLostMachines(prng, drawn.setup, drawn.parts);
+  const { setup, parts } = withListChanges(seed, prng, drawn);
+  return { seed, setup, parts: inTime(parts) };
 }
 
 function drawPlain(seed: number): Plan {
@@ -168,6 +174,7 @@ function drawPlain(seed: number): Plan {
     losesFinishing: new Prng(seed ^ FINISHING_STREAM).chance(0.15),
     ...drawQuorums(new Prng(seed ^ QUORUM_STREAM)),
     ...(losesMachines(seed) && drawMachines(new Prng(seed ^ MACHINES_STREAM))),
+    ...(hasZones(seed) && drawLayout(new Prng(seed ^ MACHINES_STREAM))),
     store: store.chance(0.25) ? drawStoreSetup(store) : undefined,
   };
   const parts: Part[] = [];

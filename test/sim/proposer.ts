@@ -17,6 +17,7 @@ import { quorumOf, type Configuration } from '../../shared/membership/configurat
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { PeerMessage } from '../../shared/paxos/peers.ts';
 import type { Proposer, ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -46,8 +47,10 @@ function checkSteps(machine: Proposer, world: World): void {
 }
 
 export class SimProposer extends SimNode {
+  readonly role = 'proposer' as const;
   readonly id: number;
   #node: ProposerNode | undefined;
+  #memberList = 0;
   #owner: Owner = { proposer: 0, incarnation: '' };
   /** The newest configuration that it has heard of; undefined while that is the first. */
   #later: Configuration | undefined;
@@ -64,6 +67,7 @@ export class SimProposer extends SimNode {
     const { world } = this;
     this.#owner = { proposer: this.id, incarnation: hex(this.prng, 16) };
     this.#later = undefined;
+    this.#memberList = 0;
     this.#links = { number: 1, acceptors: world.membersOf(undefined) };
     const now = (): number => this.now();
     const node = new ProposerNode(
@@ -92,6 +96,13 @@ export class SimProposer extends SimNode {
         this.send(peer, () => {
           peer.post({ kind: 'peer-down', peer: this.id, refused: false });
         });
+  }
+
+  /** An acceptor shows its list of members. A real proposer asks to lead only while it reaches a quorum; this one does not check, which is harder on the others. */
+  hearMembers({ number, leaderZone }: ClusterMembers): void {
+    if (number <= this.#memberList) return;
+    this.#memberList = number;
+    this.post({ kind: 'preferred', isPreferred: leaderZone !== '' && leaderZone === this.zone });
   }
 
   #nodePorts(): ProposerNodePorts {

@@ -231,7 +231,9 @@ class Run implements World {
   }
 
   #changing(): string | undefined {
-    return this.setup.changes === undefined ? undefined : this.#faults.operator.unfinished;
+    return this.setup.changes === undefined
+      ? undefined
+      : (this.#faults.zones.unfinished ?? this.#faults.operator.unfinished);
   }
 
   #lagging(): string | undefined {
@@ -295,6 +297,8 @@ class Run implements World {
   note(who: string, note: Note): void {
     this.#coverage[nameOf(note)] = (this.#coverage[nameOf(note)] ?? 0) + 1;
     if (note.kind === 'leader' && note.why.startsWith('slots that it sent to finish')) this.count('ballot spent');
+    if (note.kind === 'leader' && note.why === 'another zone is preferred')
+      this.count('a leader yields to the preferred zone');
     if (note.kind === 'campaign') this.#pace(`${who} ${note.log}`);
     // Nobody here sends what breaks a log, but for entries that cannot be applied, in logs of their own.
     if (note.kind === 'stopped' && !note.log.startsWith(BAD_LOG))

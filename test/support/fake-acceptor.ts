@@ -52,11 +52,6 @@ export class FakeAcceptor {
   questions = 0;
   /** Logs that were asked for again. */
   fetches = 0;
-  /** What Forget answers with. */
-  /** Learner disks that it holds for known are all but these. */
-  readonly unknownDisks = new Set<string>();
-  forgetRefusal: SynodError | undefined = undefined;
-  readonly forgotten: string[] = [];
   readonly #machine: Acceptor;
   readonly #records: AcceptorRecord[] = [];
   readonly #followers = new Map<string, Follower>();
@@ -178,14 +173,8 @@ export class FakeAcceptor {
           request,
           [],
         ),
-      excuse: () => ({ learnerDisk: new Uint8Array(0) }),
-      forget: (request) => {
-        if (this.forgetRefusal !== undefined) throw this.forgetRefusal;
-        const disk = hexOf(request.learnerDisk, 16, 'learner_disk');
-        this.forgotten.push(disk);
-        this.#step({ kind: 'forget', from: 'test', disk, force: true });
-        return { known: !this.unknownDisks.has(disk), lost: [] };
-      },
+      excuse: refuse,
+      forget: refuse,
       follow: (stream) => {
         const name = `learner-${++this.#names}`;
         let follower: Follower | undefined;

@@ -428,7 +428,16 @@ export async function fakeAcceptor(
     {
       status: (_call: unknown, answer: sendUnaryData<AcceptorServiceStatusResponse>) => {
         const said = { process: undefined, introduction: undefined, speaks: true, silentBecause: '', journal, logs: 0 };
-        answer(null, { ...said, queues: [], links: [], header: undefined, activity: undefined, ...more });
+        answer(null, {
+          ...said,
+          queues: [],
+          links: [],
+          header: undefined,
+          activity: undefined,
+          members: undefined,
+          zones: [],
+          ...more,
+        });
       },
       logs: (_call: unknown, answer: sendUnaryData<AcceptorServiceLogsResponse>) => {
         answer(null, { logs: [], more: false, total: 0, totalMax: 0 });

@@ -103,6 +103,7 @@ export class LearnerCluster {
     return {
       cluster: 'test',
       id,
+      zone: undefined,
       listen: { host: '127.0.0.1', port: this.#ports[id] ?? 0 },
       http: { host: '127.0.0.1', port: 0 },
       quorum: 'majority',

@@ -2,7 +2,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
 import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
-import { ListedLearners } from '../../services/acceptor/listed-learners.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallAnswer } from '../../services/acceptor/calls.ts';
 import type { Core } from '../../services/acceptor/core.ts';
@@ -146,7 +145,7 @@ export class Cluster {
       incarnation: this.#newId(16),
       replaceAfterMs,
       limits: acceptorLimits(),
-      learners: new ListedLearners(),
+      members: {},
     };
     const soon = (turn: () => void): void => {
       if (process.held === undefined) queueMicrotask(turn);

@@ -7,18 +7,21 @@ import { idsOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { QUORUM_MAX, readConfiguration, writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import {
-  QUORUM_MAX,
+  hexOf,
+  INCARNATION_BYTES,
+  member,
   readAddress,
+  readBallot,
   readText,
-  readConfiguration,
-  readHistory,
   TEXT_MAX,
-  writeConfiguration,
-} from '../../../shared/wire/codec/configuration.ts';
-import { hexOf, INCARNATION_BYTES, member, readBallot } from '../../../shared/wire/codec/fields.ts';
+} from '../../../shared/wire/codec/fields.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
+import { writeMembers } from '../../../shared/wire/codec/members.ts';
 import {
+  readExchange,
+  readSuccessor,
   readWanted,
   writeExchanged,
   writeHandedOver,
@@ -32,10 +35,16 @@ import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/c
 import type * as wire from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
+import type { MemberChanges } from './member-changes.ts';
 
 const METHODS = served({ ...ConfigurationServiceService, get: withSharedAnswers(ConfigurationServiceService.get) });
 
-export function configurationService(own: Configurations, cluster: string, hasLearner: () => boolean): ServedService {
+export function configurationService(
+  own: Configurations,
+  changes: MemberChanges,
+  cluster: string,
+  hasLearner: () => boolean,
+): ServedService {
   const expected = { cluster, configuration: '', hasChanged: true };
   const anybody = (header: WireHeader | undefined, call: Call): void => {
     checkHeader(readClientHeader(header), expected, ANY_ROLE, call);
@@ -60,9 +69,13 @@ export function configurationService(own: Configurations, cluster: string, hasLe
       const chosen = await own.changes.change(readConfiguration(successor, 'successor'), by, ifReached);
       return { chosen: writeConfiguration(chosen) };
     },
-    exchange: async ({ header, number, history, reserve }, call) => {
-      acceptor(header, call);
-      return writeExchanged(await own.peer.exchange({ number, history: readHistory(history), reserve }));
+    changeMembers: (request, call) => {
+      anybody(request.header, call);
+      return changes.change(request);
+    },
+    exchange: async (request, call) => {
+      acceptor(request.header, call);
+      return writeExchanged(await own.peer.exchange(readExchange(request)));
     },
     ballot: (request, call) => onBallot(own, request, acceptor(request.header, call)),
     list: async ({ header, ...listing }, call) => {
@@ -84,6 +97,7 @@ async function onGet(own: Configurations): Promise<wire.GetResponse> {
     standing: writeStanding(standing),
     others: others.map(writeStanding),
     proposed: proposed === undefined ? undefined : writeConfiguration(proposed),
+    members: writeMembers(own.members.list),
   };
 }
 
@@ -134,6 +148,6 @@ async function onBallot(
     throw new SynodError('INVALID_ARGUMENT', `ballot is no classic ballot of acceptor ${caller}`);
   if (members?.some(({ acceptor }) => acceptor === caller) === false)
     throw new SynodError('PERMISSION_DENIED', `acceptor ${caller} is no member of configuration ${id}: ask a member`);
-  const successor = request.successor === undefined ? undefined : readConfiguration(request.successor, 'successor');
-  return writeRegister(await own.peer.ballot(id, ballot, successor));
+  const decree = { configuration: id, memberList: request.memberList };
+  return writeRegister(await own.peer.ballot(decree, ballot, readSuccessor(request)));
 }

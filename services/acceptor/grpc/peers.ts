@@ -5,11 +5,17 @@ import type { Method } from '../../../shared/rpc/methods.ts';
 import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
-import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { bytesOf, INCARNATION_BYTES, writeBallot } from '../../../shared/wire/codec/fields.ts';
 import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { readIntroduceResponse, writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
-import { readExchanged, readHandedOver, readListed, readRegister } from '../../../shared/wire/codec/succession.ts';
+import {
+  readExchanged,
+  readHandedOver,
+  readListed,
+  readRegister,
+  writeExchange,
+  writeSuccessor,
+} from '../../../shared/wire/codec/succession.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 
@@ -55,20 +61,27 @@ export class Peers {
           return answer;
         });
       },
-      exchange: ({ number, history, reserve }) => {
-        const request = { header, number, history: history.map(writeConfiguration), reserve };
-        return call(member, Service.exchange, request, reserve ? CALL_MS.reserve : CALL_MS.exchange, (response) => {
-          const answer = readExchanged(response);
-          requireId(member, answer.standing.acceptor);
-          return answer;
-        });
+      exchange: (asked) => {
+        const request = { header, ...writeExchange(asked) };
+        return call(
+          member,
+          Service.exchange,
+          request,
+          asked.reserve ? CALL_MS.reserve : CALL_MS.exchange,
+          (response) => {
+            const answer = readExchanged(response);
+            requireId(member, answer.standing.acceptor);
+            return answer;
+          },
+        );
       },
-      ballot: (id, ballot, successor) => {
+      ballot: ({ configuration, memberList }, ballot, successor) => {
         const request = {
           header,
-          configuration: bytesOf(id, INCARNATION_BYTES, 'configuration'),
+          configuration: bytesOf(configuration, INCARNATION_BYTES, 'configuration'),
+          memberList,
           ballot: writeBallot(ballot),
-          successor: successor === undefined ? undefined : writeConfiguration(successor),
+          ...writeSuccessor(successor),
         };
         return call(member, Service.ballot, request, CALL_MS.ballot, readRegister);
       },

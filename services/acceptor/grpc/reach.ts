@@ -1,9 +1,7 @@
 /** Asks the proposers and the learners which acceptors they reach. */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Succession } from '../reconfiguration/changes.ts';
-import { sleep } from '../../../shared/base/retry.ts';
 import { objectionsOf, type Witness } from '../reconfiguration/objections.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { isHeard, ON_WIRE } from '../../../shared/ops/member.ts';
@@ -13,7 +11,7 @@ import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 
-/** For the first answer of DNS, and then for that of a member, which waits half as long for the acceptor. Milliseconds. */
+/** For the answer of a member, which waits half as long for the acceptor. Milliseconds. */
 const ANSWER_MS = 3_000;
 
 type Role = 'proposer' | 'learner';
@@ -21,15 +19,12 @@ type Role = 'proposer' | 'learner';
 /** For people: why an automatic change should wait. Never rejects. */
 export async function objectionsTo(
   change: Succession,
-  directories: Readonly<Record<Role, Directory | undefined>>,
+  addresses: (role: Role) => ReadonlyMap<number, string>,
   host: MemberPorts,
   timeoutMs = ANSWER_MS,
 ): Promise<string[]> {
   const objectionsAt = async (role: Role): Promise<string[]> => {
-    const [directory, { clock }] = [directories[role], host];
-    if (directory === undefined) return [];
-    for (const end = clock.now() + timeoutMs; !directory.isAsked && clock.now() < end;) await sleep(clock, 10);
-    const members = [...directory.members].map(([id, address]) => new Member(role, id, address, host));
+    const members = [...addresses(role)].map(([id, address]) => new Member(role, id, address, host));
     try {
       return await objectionsOf(
         role,

@@ -17,7 +17,7 @@ import {
   writeAcceptResponse,
   writePrepareResponse,
 } from '../../../shared/wire/codec/acceptor.ts';
-import { bytesOf, hexOf, ID_BYTES, logName, need, writeOrNone } from '../../../shared/wire/codec/fields.ts';
+import { bytesOf, ID_BYTES, logName, need, writeOrNone } from '../../../shared/wire/codec/fields.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../../shared/wire/codec/header.ts';
 import {
@@ -32,8 +32,6 @@ import type {
   AcceptorServiceStatusResponse,
   AcceptRequest,
   AcceptResponse,
-  ForgetRequest,
-  ForgetResponse,
   IntroduceRequest,
   IntroduceResponse,
   PrepareRequest,
@@ -45,11 +43,12 @@ import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/com
 import { raw, served } from '../../../shared/wire/raw.ts';
 import type { Followers } from '../followers.ts';
 import type { ListedAcceptors } from './listed-acceptors.ts';
+import type { MemberChanges } from './member-changes.ts';
 import type { Peers } from './peers.ts';
 import { checkOwner, ownerOf } from '../sessions.ts';
 import type { StreamPorts } from '../member-stream.ts';
 import type { Sessions } from '../sessions.ts';
-import { logsResponse, lostWith } from './status.ts';
+import { logsResponse } from './status.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
@@ -70,11 +69,12 @@ export interface ServiceParts {
   readonly peers: Peers;
   readonly sessions: Sessions;
   readonly followers: Followers;
+  readonly changes: MemberChanges;
   readonly status: () => Promise<AcceptorServiceStatusResponse>;
 }
 
 export function acceptorService(parts: ServiceParts): ServedService {
-  const { own, present, self, sessions, followers } = parts;
+  const { own, present, self, sessions, followers, changes } = parts;
   const anybody = (header: WireHeader | undefined, call: Call): void => {
     checkHeader(readClientHeader(header), self, ANY_ROLE, call);
   };
@@ -97,13 +97,11 @@ export function acceptorService(parts: ServiceParts): ServedService {
     introduce: (request, call) => onIntroduce(parts, request, call),
     forget: (request, call) => {
       anybody(request.header, call);
-      return onForget(parts, request, call);
+      return changes.forget(request);
     },
-    excuse: ({ header, learner, learnerDisk }, call) => {
-      anybody(header, call);
-      const who = learnerDisk.length > 0 ? hexOf(learnerDisk, ID_BYTES, 'learner_disk') : learner;
-      const disk = present.core().membership.excuse(who);
-      return { learnerDisk: disk === undefined ? new Uint8Array(0) : bytesOf(disk, ID_BYTES, 'learner_disk') };
+    excuse: (request, call) => {
+      checkHeader(readHeader(request.header), { ...self, hasChanged: true }, ['acceptor'], call);
+      return changes.excuse(request);
     },
     status: async (request, call) => {
       const header = readClientHeader(request.header);
@@ -202,37 +200,4 @@ async function onIntroduce(
 
 function namedBy({ configuration: id, configurationNumber: number = 1 }: Header): Named {
   return { id, number };
-}
-
-async function onForget(
-  { present, followers }: ServiceParts,
-  request: ForgetRequest,
-  call: Call,
-): Promise<ForgetResponse> {
-  const disk = hexOf(request.learnerDisk, ID_BYTES, 'learner_disk');
-  const core = present.core();
-  core.membership.admit();
-  if (core.gate !== undefined)
-    throw new SynodError('UNAVAILABLE', 'it is still inheriting logs, so it does not know yet what the disk holds');
-  const before = lostWith(core.machine.state, disk);
-  // R14: each forgotten disk takes a record in the journal, so only a disk that it counted on can be forgotten.
-  if (!before.known) return before;
-  // It would be shut out, and report its disk again.
-  if ([...followers.status()].some((learner) => learner.disk === disk))
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `the learner with disk ${disk} is still connected (perhaps it is just paused): end its process first`,
-    );
-  const { force } = request;
-  const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'forget', from, disk, force }));
-  assert(answer.kind === 'forgotten', 'R15', () => `a Forget was answered by ${answer.kind}`);
-  const { refused } = answer;
-  if (refused === undefined) return before;
-  throw new SynodError(
-    'FAILED_PRECONDITION',
-    refused.kind === 'space'
-      ? `learner disk ${disk} is not forgotten: the journal is full (journal.bytes.max, or no space on the disk); free space first`
-      : `forgetting learner disk ${disk} would leave fewer than ${core.machine.state.holdersNeeded()} learner disks known to hold log ` +
-          `"${refused.log}" below its floor, slot ${refused.floor}, which acceptors no longer keep; use --force only if that may be lost`,
-  );
 }

@@ -6,6 +6,7 @@ import type { Core } from '../core.ts';
 import { Configurations } from '../reconfiguration/configurations.ts';
 import type { ConfigurationsPorts } from '../reconfiguration/configurations.ts';
 import { unavailable } from '../membership.ts';
+import { resolveAddresses } from '../../../shared/membership/member-list.ts';
 import { explain, withCode } from '../../../shared/membership/refusals.ts';
 import type { Refusal } from '../../../shared/membership/refusals.ts';
 import { AcceptorTrace } from '../trace.ts';
@@ -30,7 +31,10 @@ import { logsMaxOf, type AcceptorConfig } from '../config.ts';
 import { configurationService } from './configuration-service.ts';
 import { Followers } from '../followers.ts';
 import { ListedAcceptors } from './listed-acceptors.ts';
-import { ListedLearners } from '../listed-learners.ts';
+import { MemberChanges } from './member-changes.ts';
+import { listConnected } from '../members/reconciler.ts';
+import { judgeZones, listHolders } from '../members/survival.ts';
+import { countMissing } from '../../../shared/paxos/acceptor/holders.ts';
 import { ListedProposers } from './listed-proposers.ts';
 import { acceptorActivity, acceptorMetrics, callMetrics } from '../metrics.ts';
 import type { AcceptorMetrics } from '../metrics.ts';
@@ -41,7 +45,7 @@ import { Sessions } from '../sessions.ts';
 import type { FollowerPorts } from '../followers.ts';
 import { limitsOf, type Limits } from '../limits.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
-import { copiesOfTrimmed, overQuota, statusResponse } from './status.ts';
+import { overQuota, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
 import { objectionsTo } from './reach.ts';
@@ -116,8 +120,8 @@ class AcceptorProcess implements RunningAcceptor {
   readonly #peers: Peers;
   readonly #streams: FollowerPorts;
   readonly #limits: Limits;
-  readonly #learnerList: Directory | undefined;
-  readonly #learners: ListedLearners;
+  /** The settings `proposers` and `learners`. */
+  readonly #named: Readonly<Record<'proposer' | 'learner', Directory | undefined>>;
   readonly #proposers: ListedProposers;
   readonly sessions: Sessions;
   readonly followers: Followers;
@@ -146,6 +150,7 @@ class AcceptorProcess implements RunningAcceptor {
       later,
       onOvertaken: (hello) => this.#own?.heardLearner(hello),
       core: () => this.core,
+      members: () => this.configurations.members,
       dropped: this.#metrics.dropped,
       windowBytes: this.#limits.windowBytes,
       timing: this.#host.timing,
@@ -153,12 +158,13 @@ class AcceptorProcess implements RunningAcceptor {
       clock: this.#host.clock,
     };
     this.#streams = streams;
-    const proposers = config.proposers && directoryOf(config.proposers, 'proposer', config, ports.log);
-    this.#proposers = new ListedProposers(proposers, this.#host);
+    this.#named = {
+      proposer: config.proposers && directoryOf(config.proposers, 'proposer', config, ports.log),
+      learner: config.learners && directoryOf(config.learners, 'learner', config, ports.log),
+    };
+    this.#proposers = new ListedProposers((id) => this.#addresses('proposer').get(id), this.#host);
     this.sessions = new Sessions(streams, (owner) => this.#proposers.isAtAddress(owner));
-    this.#learnerList = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
-    this.#learners = new ListedLearners(this.#learnerList, config['trim.holders']);
-    this.followers = new Followers(streams, this.#learners);
+    this.followers = new Followers(streams);
   }
 
   get host(): Host {
@@ -193,7 +199,8 @@ class AcceptorProcess implements RunningAcceptor {
     const own = await this.#restore(disk);
     this.#watchSpace(disk);
     if (own.later !== undefined) host.adopt(own.later);
-    this.#learnerList?.watch({ onMember: () => undefined, answers: () => false });
+    for (const named of Object.values(this.#named)) named?.watch({ onMember: () => undefined, answers: () => false });
+    const changes = new MemberChanges(own, this.followers, this.#peers, this.#self);
     await host.serve({
       services: [
         acceptorService({
@@ -204,9 +211,10 @@ class AcceptorProcess implements RunningAcceptor {
           peers: this.#peers,
           sessions: this.sessions,
           followers: this.followers,
+          changes,
           status: async () => ({ ...this.#status(), activity: await acceptorActivity(host.metrics) }),
         }),
-        configurationService(own, this.#config.cluster, () => this.followers.size > 0),
+        configurationService(own, changes, this.#config.cluster, () => this.followers.size > 0),
       ],
       facing: 'roles',
       onInvariant: (error) => {
@@ -243,7 +251,7 @@ class AcceptorProcess implements RunningAcceptor {
   }
 
   async #close(): Promise<void> {
-    this.#learnerList?.stop();
+    for (const named of Object.values(this.#named)) named?.stop();
     this.#proposers.close();
     await this.#own?.close();
     this.#peers.close();
@@ -314,7 +322,7 @@ class AcceptorProcess implements RunningAcceptor {
         incarnation: newIncarnation(),
         replaceAfterMs: config['replace.after'],
         limits: this.#limits,
-        learners: this.#learners,
+        members: { ...this.#named, zone: config.zone, holdersMin: config['trim.holders'] },
       },
       this.#ownPorts(),
     );
@@ -354,8 +362,12 @@ class AcceptorProcess implements RunningAcceptor {
       trace: new AcceptorTrace(this.#host.tracer, (token) => this.followers.learnerOf(token)),
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
-      unreached: (change) =>
-        objectionsTo(change, { proposer: this.#proposers.watched(), learner: this.#learnerList }, this.#host),
+      unreached: (change) => objectionsTo(change, (role) => this.#addresses(role), this.#host),
+      connected: () => listConnected(this.sessions, this.followers),
+      onMembers: () => {
+        this.sessions.onMembers();
+        this.followers.onMembers();
+      },
       note: this.#metrics.note,
       recorded: this.#metrics.recorded,
       busy: this.#metrics.busy,
@@ -384,6 +396,10 @@ class AcceptorProcess implements RunningAcceptor {
         );
       });
     this.#host.refuse(reason);
+  }
+
+  #addresses(role: 'proposer' | 'learner'): ReadonlyMap<number, string> {
+    return resolveAddresses(this.configurations.members.list, role, this.#named[role]?.members ?? new Map());
   }
 
   /** The other acceptors of the newest configuration. */
@@ -443,8 +459,8 @@ class AcceptorProcess implements RunningAcceptor {
     const own = this.configurations;
     return statusResponse(this.#host, own, {
       journalBytesMax: this.#config['journal.bytes.max'],
-      learners: this.#learners,
-      followingDisks: this.followers.countedDisks(),
+      proposers: this.sessions.working(),
+      learners: this.followers.working(),
       queues: this.#queues(own.core),
       links: this.#links(),
       syncMs: this.#disk?.syncMs,
@@ -478,8 +494,8 @@ class AcceptorProcess implements RunningAcceptor {
     const heard = (at: number) => ({ connected: true, heardMsAgo: Math.max(0, Math.round(now - at)) });
     for (const { proposer, peer, queuedBytes, heardAt } of this.sessions.status())
       links.push({ role: Role.ROLE_PROPOSER, id: proposer, address: peer, ...heard(heardAt), queuedBytes });
-    for (const { learner, peer, queuedBytes, doubt, heardAt } of this.followers.status())
-      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, ...heard(heardAt), queuedBytes, doubt });
+    for (const { learner, peer, queuedBytes, heardAt } of this.followers.status())
+      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, ...heard(heardAt), queuedBytes });
     return links;
   }
 
@@ -508,10 +524,20 @@ class AcceptorProcess implements RunningAcceptor {
       holders_missing: () => {
         const state = own.core?.machine.state;
         if (state === undefined) return 0;
-        return Math.max(0, state.holdersNeeded() - copiesOfTrimmed(state, this.followers.countedDisks()));
+        const rule = state.holderRule();
+        return Math.max(...listHolders(state, this.followers.working()).map((holders) => countMissing(rule, holders)));
       },
       followers_behind: () => this.followers.behind,
     });
+    this.#host.metrics.gaugesOf(
+      'synod_acceptor_zone_may_fail',
+      'Whether the cluster would go on with all its data if this zone were lost now, as this acceptor sees it',
+      'zone',
+      () => {
+        const zones = judgeZones(own, this.sessions.working(), this.followers.working());
+        return Object.fromEntries(Array.from(zones, ([zone, risk]) => [zone, () => Number(risk === undefined)]));
+      },
+    );
   }
 }
 

@@ -1,7 +1,8 @@
 /** What an acceptor says of itself to people and tools: Status, Logs, and `/status.json`. */
 import type { AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { LogRecord } from '../../../shared/paxos/acceptor/log.ts';
-import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
+import { findSoleZone } from '../../../shared/paxos/acceptor/holders.ts';
+import { listedIds } from '../../../shared/membership/member-list.ts';
 import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Refusal } from '../../../shared/membership/refusals.ts';
@@ -13,6 +14,7 @@ import { LOG_STATES } from '../../../shared/wire/codec/acceptor.ts';
 import { bytesOf, ID_BYTES, writeBallot, writeOrNone } from '../../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
+import { writeMembers } from '../../../shared/wire/codec/members.ts';
 import type { AcceptorLog, JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
 import type {
   AcceptorServiceLogsRequest,
@@ -21,7 +23,7 @@ import type {
 } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { FollowerStatus } from '../followers.ts';
-import type { ListedLearners } from '../listed-learners.ts';
+import { countCopies, judgeZones } from '../members/survival.ts';
 
 const LOGS_A_PAGE = 1_000;
 const REFUSED_MAX = 100;
@@ -30,8 +32,9 @@ type Journaled = Pick<Core, 'machine' | 'space'>;
 
 export interface StatusParts {
   readonly journalBytesMax: number;
-  readonly learners: ListedLearners;
-  readonly followingDisks: readonly string[];
+  /** The proposers and learners that are connected, and still send. */
+  readonly proposers: readonly number[];
+  readonly learners: readonly number[];
   readonly queues: Queue[];
   readonly links: Link[];
   readonly syncMs?: number | undefined;
@@ -42,9 +45,11 @@ export interface StatusParts {
 
 export function statusResponse(
   host: Host,
-  { acceptor, disk, core }: Configurations,
-  { journalBytesMax, learners, followingDisks, queues, links, syncMs, silentBecause, refusal }: StatusParts,
+  own: Configurations,
+  { journalBytesMax, proposers, learners, queues, links, syncMs, silentBecause, refusal }: StatusParts,
 ): AcceptorServiceStatusResponse {
+  const { acceptor, disk, core } = own;
+  const { list } = own.members;
   // A standby has no part in the configuration, and no starts are counted for it.
   const standby = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
   return {
@@ -58,9 +63,9 @@ export function statusResponse(
       synced: writeOrNone(core.journal.synced),
       bytes: core.journal.bytes,
       bytesMax: journalBytesMax,
-      holders: core.machine.state.holdersNeeded(),
-      learners: learners.count(core.machine.state.learnerDisks.keys()),
-      copies: core.gate === undefined ? copiesOfTrimmed(core.machine.state, followingDisks) : undefined,
+      holders: core.machine.state.holderRule().count,
+      learners: listedIds(list, 'learner').length,
+      copies: core.gate === undefined ? countCopies(core.machine.state, learners) : undefined,
       hasRoom: core.journal.hasRoom,
       ...keptFor(core),
       syncUs: syncMs === undefined ? undefined : Math.round(syncMs * 1_000),
@@ -70,18 +75,9 @@ export function statusResponse(
     links,
     header: writeHeader(host.header),
     activity: undefined,
+    members: writeMembers(list),
+    zones: Array.from(judgeZones(own, proposers, learners), ([name, risk = '']) => ({ name, risk })),
   };
-}
-
-/**
- * How many of these learner disks hold all trimmed slots of a log, for the log where they are fewest. That can be less than the
- * holders that are needed now: slots that three acceptors trimmed may be on only two disks after a change to five.
- */
-export function copiesOfTrimmed(state: AcceptorState, disks: readonly string[]): number {
-  let fewest = disks.length;
-  for (const { floor, holders } of state.logs.values())
-    if (floor > 0) fewest = Math.min(fewest, disks.filter((disk) => (holders.get(disk)?.held ?? 0) >= floor).length);
-  return fewest;
 }
 
 /** Logs in the order of their names, from the one after `after` on. `names`: those of earlier answers. */
@@ -100,15 +96,23 @@ export function logsResponse(
     if (chosen.length > limit) break;
   }
   const byDisk = new Map(followers.map((follower) => [follower.disk, follower.learner]));
+  const rule = state.holderRule();
+  const whyKept = (each: AcceptorLogStatus): string => {
+    const holders = each.holders.filter(({ held }) => held > each.floor).map(({ disk }) => state.learnerOf(disk));
+    const zone = holders.length < rule.count || each.floor > each.highest ? undefined : findSoleZone(rule, holders);
+    return zone === undefined
+      ? keptBecause(each, rule.count)
+      : `${slotsText(each.floor, each.highest)}: held only in zone ${zone}`;
+  };
   return {
-    logs: chosen.slice(0, limit).map((each) => logStatus(each, state.holdersNeeded(), byDisk)),
+    logs: chosen.slice(0, limit).map((each) => logStatus(each, whyKept(each), byDisk)),
     more: chosen.length > limit,
     total: state.logCount,
     totalMax: space.limits.logsMax,
   };
 }
 
-function logStatus(log: AcceptorLogStatus, holders: number, learners: ReadonlyMap<string, number>): AcceptorLog {
+function logStatus(log: AcceptorLogStatus, whyKept: string, learners: ReadonlyMap<string, number>): AcceptorLog {
   return {
     log: log.log,
     state: LOG_STATES.indexOf(log.state) as AcceptorLog['state'],
@@ -125,7 +129,7 @@ function logStatus(log: AcceptorLogStatus, holders: number, learners: ReadonlyMa
       agreed,
       connected: learners.has(disk),
     })),
-    keptBecause: keptBecause(log, holders),
+    keptBecause: whyKept,
     leaderHeardMsAgo: undefined,
   };
 }
@@ -172,7 +176,7 @@ export function overQuota({ machine: { state }, space }: Journaled): string[] {
  * refused come first, because they wait for that person. Synod's own come last, unless the journal is full.
  */
 export function keptFor(core: Journaled): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
-  const holders = core.machine.state.holdersNeeded();
+  const holders = core.machine.state.holderRule().count;
   const refused = new Set(overQuota(core));
   const refusedLogs = [...refused].sort().slice(0, REFUSED_MAX);
   let most: { log: LogRecord; isStopped: boolean; rank: number; slots: number } | undefined;
@@ -197,23 +201,6 @@ export function keptFor(core: Journaled): Pick<JournalStatus, 'keptBecause' | 'r
 
 function isOwn(log: string): boolean {
   return log.startsWith(RESERVED_LOG_PREFIX);
-}
-
-/**
- * What only a learner disk holds of what acceptors dropped, one line a log; for `learner forget`. A disk is known that is
- * recorded, or that was forgotten already. If it has not reported since this start, it may hold all that was dropped.
- */
-export function lostWith(state: AcceptorState, disk: string): { known: boolean; lost: string[] } {
-  if (!state.learners.some((each) => each.disk === disk)) return { known: state.forgotten.has(disk), lost: [] };
-  const lost: string[] = [];
-  for (const { log, floor, holders } of state.status()) {
-    const own = holders.find((h) => h.disk === disk);
-    const others = Math.max(0, ...holders.filter((h) => h.disk !== disk).map((h) => h.held));
-    const end = Math.min(own?.held ?? floor, floor);
-    if (others >= end || lost.length >= LOGS_A_PAGE) continue;
-    lost.push(`log ${JSON.stringify(log)}: no other learner disk known here holds ${slotsText(others, end - 1)}`);
-  }
-  return { known: true, lost };
 }
 
 /** The slots from `first` to `last`, both included. */

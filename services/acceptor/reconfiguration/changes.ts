@@ -1,6 +1,6 @@
 /**
- * Has a successor of the present configuration chosen (R17): for an operator, to finish what another acceptor began, or to replace a
- * member whose disk is lost. It is the proposer of `paxos/membership/successor.ts`.
+ * Has a successor of the present configuration (R17) or of the list of members (R18) chosen: for an operator, to finish what another
+ * acceptor began, or to replace a member whose disk is lost. It is the proposer of `shared/membership/successor.ts`.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { ballotIn, CLASSIC, sameBallot } from '../../../shared/paxos/ballot.ts';
@@ -15,9 +15,11 @@ import {
 } from '../../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../../shared/membership/configuration.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
+import { hasSameContents } from '../../../shared/membership/member-list.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { WAY_OUT } from '../../../shared/membership/refusals.ts';
-import { highestVote } from '../../../shared/membership/successor.ts';
-import type { Register } from '../../../shared/membership/successor.ts';
+import { highestVote, isConfiguration } from '../../../shared/membership/successor.ts';
+import type { Register, Successor } from '../../../shared/membership/successor.ts';
 import type { Clock, Random } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
@@ -60,6 +62,12 @@ const TURN_MS = 2_000;
 const FRESH_MS = 3_000;
 
 type Granted = Register & { readonly position: number };
+
+/** What a decree follows. */
+interface Basis {
+  readonly present: Configuration;
+  readonly memberList: number;
+}
 
 export class Changes {
   readonly #own: Own;
@@ -109,11 +117,21 @@ export class Changes {
     );
   }
 
+  /** Resolves with a chosen list that `update` leaves as it is. If another change comes first, `update` is applied to the result of that. */
+  async changeMembers(update: (list: ClusterMembers) => ClusterMembers): Promise<ClusterMembers> {
+    for (;;) {
+      const [basis, { list }] = [this.#basis(), this.#own.members];
+      const wanted = { ...update(list), number: list.number + 1, configuration: basis.present.number };
+      if (list.number > 0 && hasSameContents(wanted, list)) return list;
+      await this.#decide(basis, wanted);
+    }
+  }
+
   /**
    * Call it every second while this acceptor is a complete member. `voted`: a successor that it has voted for. If that may be
    * chosen, nobody should have to wait for the next change to find out.
    */
-  tick(voted: Configuration | undefined): void {
+  tick(voted: Successor | undefined): void {
     if (this.#isBusy || this.#isReplacing) return;
     const present = this.#present();
     const lost = this.#lost(present);
@@ -126,7 +144,7 @@ export class Changes {
     this.#dueSince ??= now;
     if (now - this.#dueSince < (positionIn(present, this.#own) + 1) * TURN_MS) return;
     this.#dueSince = undefined;
-    const work = voted === undefined ? this.#replace(lost) : this.#alone(() => this.#decide(present, voted));
+    const work = voted === undefined ? this.#replace(lost) : this.#alone(() => this.#decide(this.#basis(), voted));
     work.catch((error: unknown) => {
       if (this.#failure === messageOf(error)) return;
       this.#failure = messageOf(error);
@@ -175,6 +193,10 @@ export class Changes {
     throw new SynodError('UNAVAILABLE', 'this acceptor knows no configuration yet: the cluster has not formed');
   }
 
+  #basis(): Basis {
+    return { present: this.#present(), memberList: this.#own.members.chosen.number };
+  }
+
   /** This may take seconds, again and again. So it is not done `#alone`, where it would keep an operator's change out. */
   async #objectionTo(planned: Configuration): Promise<SynodError | undefined> {
     const present = this.#present();
@@ -198,10 +220,19 @@ export class Changes {
         'FAILED_PRECONDITION',
         `the plan follows configuration ${planned.previous}, and this acceptor is in ${present.id}: plan again`,
       );
-    const wanted = successorOf(present, { ...planned, by, atMs: Math.floor(this.#ports.wallNow()) });
+    const atMs = Math.floor(this.#ports.wallNow());
+    const isNew = (member: ConfigurationMember): boolean =>
+      present.members[positionIn(present, member)]?.address !== member.address;
     return this.#alone(async () => {
-      await this.#reserve(wanted, (member) => present.members[positionIn(present, member)]?.address !== member.address);
-      return this.#decide(present, wanted, wanted);
+      // A new list of members may win the decree, and the next one is then about the same configuration.
+      for (;;) {
+        const memberList = this.#own.members.chosen.number;
+        const wanted = successorOf(present, { ...planned, by, atMs, memberList });
+        await this.#reserve(wanted, isNew);
+        await this.#decide({ present, memberList }, wanted, wanted);
+        const chosen = this.#chosenAfter(present.id);
+        if (chosen !== undefined) return chosen;
+      }
     });
   }
 
@@ -250,23 +281,23 @@ export class Changes {
     );
   }
 
-  /** Basic Paxos. Resolves with what is chosen. `reserved`: a successor whose members have just answered. */
-  async #decide(present: Configuration, wanted: Configuration, reserved?: Configuration): Promise<Configuration> {
+  /** Basic Paxos. Resolves once this acceptor knows what is chosen. `reserved`: a successor whose members have just answered. */
+  async #decide(basis: Basis, wanted: Successor, reserved?: Configuration): Promise<void> {
+    const { present, memberList } = basis;
     const { clock, random } = this.#ports;
     let isSent = false;
     for (let tries = 1; ; tries++) {
       const owner = { proposer: this.#own.acceptor, incarnation: this.#options.incarnation };
       const ballot = ballotIn(++this.#round, owner, CLASSIC);
       try {
-        const successor = await this.#pick(present, ballot, wanted, reserved);
-        isSent ||= isSameChange(successor, wanted);
-        await this.#ask(present, ballot, successor);
+        const successor = await this.#pick(basis, ballot, wanted, reserved);
+        isSent ||= isSameSuccessor(successor, wanted);
+        await this.#ask(basis, ballot, successor);
         return this.#announce(present, successor);
       } catch (error) {
         // Acceptors refuse if they know the successor.
         await this.#contacts.ask(present.members);
-        const chosen = this.#chosenAfter(present.id);
-        if (chosen !== undefined) return chosen;
+        if (this.#present().id !== present.id || this.#own.members.chosen.number > memberList) return;
         if (tries === TRIES) throw notChosen(error, isSent);
         await sleep(clock, random.next() * RETRY_MS);
       }
@@ -274,40 +305,38 @@ export class Changes {
   }
 
   /** Phase 1. While nobody knows that a successor is chosen, the present configuration goes on: that is better than one that cannot work. */
-  async #pick(
-    present: Configuration,
-    ballot: Ballot,
-    wanted: Configuration,
-    reserved?: Configuration,
-  ): Promise<Configuration> {
-    const found = highestVote(await this.#ask(present, ballot)) ?? wanted;
+  async #pick(basis: Basis, ballot: Ballot, wanted: Successor, reserved?: Configuration): Promise<Successor> {
+    const { present } = basis;
+    const found = highestVote(await this.#ask(basis, ballot)) ?? wanted;
+    if (!isConfiguration(found)) return found;
     try {
       if (found.id !== reserved?.id) await this.#reserve(found, () => false);
       return found;
     } catch (error) {
       // R8 holds for any phase-1 quorum. If one has no vote, nothing is chosen.
-      const free = (await this.#ask(present, ballot, undefined, true)).filter(({ vote }) => vote === undefined);
+      const free = (await this.#ask(basis, ballot, undefined, true)).filter(({ vote }) => vote === undefined);
       const isFree = quorumOf(present).isPhase1(setOf(free.map(({ position }) => position)));
       if (!isFree) throw inTheWay(present, found, error);
-      if (reserved === undefined) throw error;
-      return reserved;
+      if (reserved === undefined && isConfiguration(wanted)) throw error;
+      return wanted;
     }
   }
 
   /** One phase. Phase 1 needs both quorums, too: without them nobody could inherit. */
   async #ask(
-    present: Configuration,
+    { present, memberList }: Basis,
     ballot: Ballot,
-    successor?: Configuration,
+    successor?: Successor,
     waitsForAll = false,
   ): Promise<readonly Granted[]> {
+    const decree = { configuration: present.id, memberList };
     const quorum = quorumOf(present);
     const isEnough = (granted: readonly Granted[]): boolean => {
       const positions = setOf(granted.map(({ position }) => position));
       return successor === undefined ? hasBothQuorums(quorum, positions) : quorum.isPhase2(positions);
     };
     const ask = async (member: ConfigurationMember, position: number): Promise<Granted> => {
-      const { disk, promised, vote } = await this.#own.peerOf(member).ballot(present.id, ballot, successor);
+      const { disk, promised, vote } = await this.#own.peerOf(member).ballot(decree, ballot, successor);
       if (disk !== member.disk) throw new SynodError('FAILED_PRECONDITION', `it has disk ${disk}, not ${member.disk}`);
       this.#round = Math.max(this.#round, promised.round);
       if (!sameBallot(promised, ballot)) throw new SynodError('ABORTED', 'it has promised another ballot');
@@ -322,11 +351,18 @@ export class Changes {
     );
   }
 
-  #announce(present: Configuration, successor: Configuration): Configuration {
-    this.#own.learn([present, successor]);
+  #announce(present: Configuration, successor: Successor): void {
+    // An acceptor that is stopping takes no note of what is chosen, and its callers would propose again without end.
+    this.#own.requireRunning();
+    if (isConfiguration(successor)) this.#own.learn([present, successor]);
+    else this.#own.learnMembers(successor);
     void this.#contacts.askAll();
-    return successor;
   }
+}
+
+function isSameSuccessor(a: Successor, b: Successor): boolean {
+  if (isConfiguration(a)) return isConfiguration(b) && isSameChange(a, b);
+  return !isConfiguration(b) && hasSameContents(a, b);
 }
 
 function inTheWay(present: Configuration, found: Configuration, cause: unknown): SynodError {

@@ -11,17 +11,22 @@ import { idsOf, positionIn } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
 import type { Roster } from '../../../shared/membership/introduction.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { asStandby, explain, standbyRefusal } from '../../../shared/membership/refusals.ts';
 import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Finding } from '../../../shared/membership/roster.ts';
-import { withNewer } from '../../../shared/membership/successor.ts';
+import { isConfiguration, withMembers, withNewer } from '../../../shared/membership/successor.ts';
+import type { Successor } from '../../../shared/membership/successor.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import type { Standing } from '../../../shared/wire/codec/succession.ts';
-import { toleratedLosses } from '../../../shared/paxos/quorum/losses.ts';
 import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { Core, TICK_MS } from '../core.ts';
 import type { CoreOptions, CorePorts } from '../core.ts';
+import { ListedMembers } from '../members/listed.ts';
+import type { MemberSettings } from '../members/listed.ts';
+import { Reconciler } from '../members/reconciler.ts';
+import type { ReconcilerPorts } from '../members/reconciler.ts';
 import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
 import { Contacts } from '../../../shared/reconfiguration/contacts.ts';
@@ -37,11 +42,13 @@ import type { DataDirectory, Opened, Epoch } from './epoch.ts';
 import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
 import { Sources } from './sources.ts';
 
-export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'limits' | 'learners'> {
+export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'limits'> {
   readonly first: FirstSettings;
+  readonly members: MemberSettings;
 }
 
-export interface ConfigurationsPorts extends ReachPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
+export interface ConfigurationsPorts
+  extends ReachPorts, ReconcilerPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
   /** Whether the disk is too full for a further journal. Default: it is not. */
@@ -50,6 +57,8 @@ export interface ConfigurationsPorts extends ReachPorts, Omit<CorePorts, 'ask' |
   readonly peer: (acceptor: number, address: string) => Peer;
   /** All streams of proposers and learners are of a closed configuration now, and have all their answers. This is the newest one. */
   readonly onChanged: (newest: Configuration) => void;
+  /** A newer list of members is chosen. */
+  readonly onMembers?: () => void;
   /** The process must end, and each new start would end in the same way. */
   readonly onRefused: (reason: string, finding?: Finding) => void;
 }
@@ -63,6 +72,7 @@ export class Configurations implements Own {
   readonly listed: readonly Endpoint[];
   readonly contacts: Contacts;
   readonly changes: Changes;
+  readonly members: ListedMembers;
   /** Its answers to other acceptors. */
   readonly peer: LocalPeer;
   readonly #options: ConfigurationsOptions;
@@ -70,6 +80,7 @@ export class Configurations implements Own {
   readonly #data: DataDirectory;
   readonly #journals: Journals;
   readonly #overtaken: Overtaken;
+  readonly #reconciler: Reconciler;
   readonly #epochs = new Map<number, Epoch>();
   /** What is known to be chosen. The disk follows. */
   #history: readonly Configuration[];
@@ -91,6 +102,10 @@ export class Configurations implements Own {
     this.peer = new LocalPeer(this, this.#journals, ports.clock);
     this.#overtaken = new Overtaken(ports);
     this.changes = new Changes(this, this.contacts, options, ports);
+    const recorded = (): number[] =>
+      [...this.#epochs.values()].flatMap(({ core }) => [...core.machine.state.learnerDisks.keys()]);
+    this.members = new ListedMembers(data.state.members, options.members, recorded);
+    this.#reconciler = new Reconciler(this.members, this.changes, ports);
   }
 
   /** Reads the journals. Rejects with what is wrong with them. Call `close` also then. */
@@ -114,7 +129,10 @@ export class Configurations implements Own {
   #tick(): void {
     if (this.#life !== 'running') return;
     this.contacts.tick();
-    if (this.canVote && this.history.length > 0) this.changes.tick(this.proposed);
+    const present = this.history.at(-1);
+    if (!this.canVote || present === undefined) return;
+    this.changes.tick(this.#voted);
+    this.#reconciler.tick(present, this.standings, positionIn(present, this));
   }
 
   /** Accepts no more messages, and waits until those already received are answered, or the time is over. */
@@ -174,10 +192,24 @@ export class Configurations implements Own {
     return this.#epochs.get(this.number)?.core;
   }
 
-  /** A successor that has its vote. */
+  /** A configuration that has its vote. */
   get proposed(): Configuration | undefined {
-    const successor = this.#journals.state.register.vote?.successor;
-    return successor?.number === this.number + 1 ? successor : undefined;
+    const voted = this.#voted;
+    return voted !== undefined && isConfiguration(voted) ? voted : undefined;
+  }
+
+  /** Its vote in the present decree. The register is about an earlier decree until the disk has followed a change. */
+  get #voted(): Successor | undefined {
+    const successor = withMembers(this.#journals.state, this.members.chosen).register.vote?.successor;
+    if (successor === undefined) return undefined;
+    const follows = isConfiguration(successor) ? successor.number - 1 : successor.configuration;
+    return follows === this.number ? successor : undefined;
+  }
+
+  /** Where this acceptor stands, and the others of its configuration that have answered lately. */
+  get standings(): Standing[] {
+    const others = this.history.at(-1)?.members.filter(({ disk }) => disk !== this.disk) ?? [];
+    return [this.standing, ...this.contacts.standings(others)];
   }
 
   /** Why it neither promises nor votes; undefined if it does. */
@@ -213,6 +245,9 @@ export class Configurations implements Own {
       holdsPrevious: this.#epochs.has(this.number - 1),
       trouble: silentBecause ?? this.#journals.trouble ?? trouble,
       lacksSpace: this.#ports.lacksSpace?.() ?? false,
+      memberList: this.members.chosen.number,
+      zone: this.#options.members.zone ?? '',
+      unwanted: this.#reconciler.unwanted,
     };
   }
 
@@ -262,6 +297,24 @@ export class Configurations implements Own {
     this.#logChange(newest);
     closed?.membership.onClosed();
     this.#follow();
+  }
+
+  /** The list counts at once, before it is stored: on a full disk, it may be what lets the journal be trimmed. */
+  learnMembers(members: ClusterMembers): void {
+    const isNewer = members.number > this.members.chosen.number;
+    // R18: with a list from a later configuration, this acceptor would vote in a decree of its own configuration that must not exist.
+    if (this.#life !== 'running' || !isNewer || members.configuration > (this.history.at(-1)?.number ?? 0)) return;
+    this.members.chosen = members;
+    const names = members.members.map(({ role, id, zone }) => `${role} ${id}${zone === '' ? '' : ` in ${zone}`}`);
+    this.#ports.log.info({ number: members.number, members: names }, 'a new list of members');
+    this.core?.membership.excuse((learner) => !this.members.isAwaited(learner));
+    this.#ports.onMembers?.();
+    if (this.isMember) this.#enqueue(() => this.#storeMembers(members));
+  }
+
+  async #storeMembers(members: ClusterMembers): Promise<void> {
+    const next = withMembers(this.#journals.state, members);
+    if (next !== this.#journals.state) await this.#journals.save(next);
   }
 
   /**
@@ -315,7 +368,7 @@ export class Configurations implements Own {
       const isNew = newest.number > (state.history.at(-1)?.number ?? 0);
       const had =
         state.history.length === 0 && this.#epochs.has(1) ? [{ number: 1, isComplete: true }] : state.journals;
-      const next = withNewer({ ...state, journals: had }, history);
+      const next = withNewer({ ...state, journals: had, members: this.members.chosen }, history);
       const isMember = positionIn(newest, this) >= 0;
       await Promise.all([
         isNew && journals.save(isMember ? journals.withReserved(next, newest.number) : next),
@@ -395,9 +448,10 @@ export class Configurations implements Own {
     const roster = own === undefined || number === 1 ? opened.roster : withRoster(opened.roster, own);
     const acceptors = endpoints.map(({ acceptor }) => acceptor);
     const setting = own?.quorum ?? this.#options.first.quorum;
-    const losses = acceptors.length < ACCEPTORS_MIN ? 0 : toleratedLosses(quorumSystem(setting, acceptors));
+    const voters =
+      acceptors.length < ACCEPTORS_MIN ? undefined : { ids: acceptors, quorum: quorumSystem(setting, acceptors) };
     const core: Core = new Core(
-      { ...this.#options, ...opened, roster, disk: this.disk, acceptors, losses },
+      { ...this.#options, ...opened, roster, disk: this.disk, acceptors, voters, members: this.members },
       {
         ...this.#ports,
         ...streamsWhile(() => epoch.isHeard, this.#ports),

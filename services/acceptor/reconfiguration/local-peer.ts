@@ -5,7 +5,8 @@ import { sleep } from '../../../shared/base/retry.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Introduction, IntroductionAnswer } from '../../../shared/membership/introduction.ts';
 import type { Refusal } from '../../../shared/membership/refusals.ts';
-import { grant, type Register } from '../../../shared/membership/successor.ts';
+import { grant, isConfiguration, withMembers } from '../../../shared/membership/successor.ts';
+import type { Decree, Register, Successor } from '../../../shared/membership/successor.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
 import { CALL_MS, type Named, type Peer } from '../../../shared/reconfiguration/peer.ts';
@@ -27,7 +28,10 @@ import type { TransferSource } from './transfer-source.ts';
 const CATCH_UP_MS = 2;
 
 /** Where the acceptor stands, as `Configurations` knows it. */
-interface Answering extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'proposed' | 'learn'> {
+interface Answering extends Pick<
+  Own,
+  'acceptor' | 'disk' | 'history' | 'proposed' | 'members' | 'learn' | 'learnMembers'
+> {
   readonly number: number;
   readonly epochs: ReadonlyMap<number, Epoch>;
   readonly contacts: Contacts;
@@ -71,16 +75,18 @@ export class LocalPeer implements Peer {
     return core.membership.introduce(introduction, isDoubted);
   }
 
-  async exchange({ number, history, reserve }: Exchange): Promise<Exchanged> {
+  async exchange({ number, history, reserve, memberList, members }: Exchange): Promise<Exchanged> {
     const own = this.#own;
     own.requireRunning();
     own.learn(history);
+    if (members !== undefined) own.learnMembers(members);
     const newest = own.history.at(-1);
     if (reserve) await this.#reserveAfter(number, history.at(-1));
     return {
       standing: own.standing,
       history: (newest?.number ?? 0) > number ? own.history : [],
       proposed: own.proposed,
+      members: own.members.chosen.number > memberList ? own.members.chosen : undefined,
     };
   }
 
@@ -101,15 +107,22 @@ export class LocalPeer implements Peer {
     if (number === own.number) await this.#journals.reserve(number + 1);
   }
 
-  ballot(id: string, ballot: Ballot, successor?: Configuration): Promise<Register & { disk: string }> {
+  ballot(decree: Decree, ballot: Ballot, successor?: Successor): Promise<Register & { disk: string }> {
     const own = this.#own;
     return this.#journals.enqueueWithin(CALL_MS.ballot, async () => {
       const present = own.history.at(-1);
-      const { state } = this.#journals;
-      if (present?.id !== id || (successor?.previous ?? id) !== id)
-        throw new SynodError('FAILED_PRECONDITION', `${this.#name} is not in configuration ${id}`);
-      if ((successor?.number ?? present.number + 1) !== present.number + 1)
-        throw new SynodError('INVALID_ARGUMENT', 'the number of the successor is not the next one');
+      const state = withMembers(this.#journals.state, own.members.chosen);
+      const known = state.members.number;
+      if (present?.id !== decree.configuration)
+        throw new SynodError('FAILED_PRECONDITION', `${this.#name} is not in configuration ${decree.configuration}`);
+      // R18: the decrees that follow an older list than that of the configuration were decided by the acceptors before.
+      if (known !== decree.memberList || known < (present.memberList ?? 0))
+        throw new SynodError(
+          'FAILED_PRECONDITION',
+          `${this.#name} has list ${known} of the members, and another is meant`,
+        );
+      if (successor !== undefined && !follows(successor, present, known))
+        throw new SynodError('INVALID_ARGUMENT', 'the successor does not follow the present configuration and list');
       if (!own.canVote)
         throw unavailable(own, own.refusal ?? { kind: 'starting', step: 'it is still copying the logs' });
       const register = grant(state.register, ballot, successor);
@@ -135,4 +148,11 @@ export class LocalPeer implements Peer {
     if (epoch !== undefined && number > 1 && stored >= number) return epoch.source;
     throw new SynodError('UNAVAILABLE', `it has nothing to hand over for configuration ${number}`);
   }
+}
+
+function follows(successor: Successor, present: Configuration, memberList: number): boolean {
+  if (!isConfiguration(successor))
+    return successor.number === memberList + 1 && successor.configuration === present.number;
+  const { previous, number, memberList: itsList = 0 } = successor;
+  return previous === present.id && number === present.number + 1 && itsList === memberList;
 }

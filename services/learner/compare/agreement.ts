@@ -27,11 +27,7 @@ export interface Divergence {
   readonly mine: Uint8Array;
   /** The digests of the other learners at that slot, by learner. */
   readonly theirs: Map<number, Uint8Array>;
-  /** The most learners that were known while it had no majority. A majority is counted over at least so many, also if DNS lists fewer later. */
-  readonly learners: number;
 }
-
-export type Forgotten = 'new disk' | 'unlisted';
 
 /** What another learner has reported about one log. */
 interface Report {
@@ -48,8 +44,6 @@ interface Compared {
   agreed: number;
   /** By learner. This learner has one too, for its `source`. */
   readonly reports: Map<number, Report>;
-  /** The most that a learner had on disk when DNS stopped listing it. */
-  heldByUnlisted: number;
   /** If the log here is an unconfirmed copy, this learner has applied the slots from this one on itself. */
   copiedBelow: number;
 }
@@ -59,8 +53,9 @@ function differsIn({ mine, theirs }: Divergence, learner: number): boolean {
 }
 
 export class Agreement {
+  /** False until the list of members has arrived, if only DNS names the learners. No majority is counted until then. */
+  knowsAll = true;
   #learners: number;
-  #isAlone: boolean;
   readonly #checkpointSlots: number;
   readonly #self: number;
   readonly #logs = new Map<string, Compared>();
@@ -72,41 +67,26 @@ export class Agreement {
     this.#self = self;
     this.#checkpointSlots = checkpointSlots;
     this.#learners = learners;
-    this.#isAlone = learners === 1;
   }
 
-  /**
-   * Updates the number of known learners, this one included. `isAll`: no more are expected, so a learner without others is the only one.
-   */
-  setLearners(learners: number, isAll: boolean): void {
+  /** Updates the number of known learners, this one included. `knowsAll` is false while there may be others. */
+  setLearners(learners: number, knowsAll: boolean): void {
     this.#learners = learners;
-    this.#isAlone = learners === 1 && isAll;
-    // A majority that was found before more were listed counts again without them, so that a short listing does not undo a decision.
-    for (const [log, divergence] of this.#divergences)
-      if (learners > divergence.learners && this.#majorityOf(log, divergence, divergence.learners) === undefined)
-        this.#divergences.set(log, { ...divergence, learners });
+    this.knowsAll = knowsAll;
   }
 
-  /** There is no other learner, and none is expected. */
+  /** There is no other learner. */
   get isAlone(): boolean {
-    return this.#isAlone;
+    return this.#learners === 1 && this.knowsAll;
   }
 
-  /**
-   * The learner's digests no longer count. But if it is only `unlisted`, no verdict changes: DNS does not list a learner that waits for a
-   * machine, and it may have the healthy state.
-   */
-  forget(learner: number, why: Forgotten = 'new disk'): void {
+  /** The digests of a learner no longer count: it has a new disk, or has left the cluster. */
+  forget(learner: number): void {
     for (const compared of this.#logs.values()) {
       const report = compared.reports.get(learner);
-      if (report === undefined) continue;
-      if (why === 'unlisted') compared.heldByUnlisted = Math.max(compared.heldByUnlisted, report.held ?? 0);
-      report.equal = report.held = undefined;
+      if (report !== undefined) report.equal = report.held = undefined;
     }
-    for (const [log, divergence] of this.#divergences) {
-      const differs = differsIn(divergence, learner);
-      if (why === 'new disk' || (differs && this.#isUpheld(log, divergence))) this.withdraw(learner, log);
-    }
+    for (const log of this.#divergences.keys()) this.withdraw(learner, log);
   }
 
   /** The learner's digest of a log no longer counts: it found damage there. */
@@ -155,8 +135,7 @@ export class Agreement {
       report.equal = undefined;
       if (divergence === undefined || slot < divergence.slot || this.#isNews(log, divergence, learner, slot)) {
         const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
-        const learners = divergence?.learners ?? this.#learners;
-        this.#divergences.set(log, { slot, mine, theirs: said, learners });
+        this.#divergences.set(log, { slot, mine, theirs: said });
       } else if (slot === divergence.slot) divergence.theirs.set(learner, copyOf(theirs));
       return false;
     }
@@ -200,7 +179,6 @@ export class Agreement {
     return this.#logs.getOrInsertComputed(log, () => ({
       agreed: 0,
       reports: new Map(),
-      heldByUnlisted: 0,
       copiedBelow: 0,
     }));
   }
@@ -235,17 +213,13 @@ export class Agreement {
     return before % this.#checkpointSlots !== 0;
   }
 
-  /** A divergence may name learners that DNS does not list. */
-  #learnersOf({ learners, theirs }: Divergence, known = this.#learners): number {
-    return Math.max(known, learners, theirs.size + 1);
-  }
-
   /**
    * The digest that a majority of all learners has, if there is one. A copy has not applied the log itself, so it only repeats its
    * source, and the two count once. That ends if the source turns out to have another digest.
    */
-  #majorityOf(log: string, divergence: Divergence, known = this.#learners): string | undefined {
-    const majority = Math.floor(this.#learnersOf(divergence, known) / 2) + 1;
+  #majorityOf(log: string, divergence: Divergence): string | undefined {
+    if (!this.knowsAll) return undefined;
+    const majority = Math.floor(this.#learners / 2) + 1;
     const reports = this.#logs.get(log)?.reports;
     for (const [digest, group] of groupsOf(divergence.mine, divergence.theirs)) {
       const members = group.map((learner) => learner ?? this.#self);
@@ -262,7 +236,7 @@ export class Agreement {
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
   agreed(log: string, held: number): number {
     // The only learner has no one to compare with: its state is the only one.
-    if (this.#isAlone && !this.#divergences.has(log)) return held;
+    if (this.isAlone && !this.#divergences.has(log)) return held;
     return Math.min(this.#logs.get(log)?.agreed ?? 0, held);
   }
 
@@ -276,11 +250,6 @@ export class Agreement {
     return this.#logs.get(log)?.reports.get(learner)?.held;
   }
 
-  /** The most that a learner had of the log on disk when DNS stopped listing it; 0 if there is no such learner. */
-  heldByUnlisted(log: string): number {
-    return this.#logs.get(log)?.heldByUnlisted ?? 0;
-  }
-
   /** The logs whose digests differ. All learners are asked for their digests at these slots until there is a majority. */
   *divergences(): Iterable<Divergence & { readonly log: string }> {
     for (const [log, divergence] of this.#divergences) yield { log, ...divergence };
@@ -288,7 +257,7 @@ export class Agreement {
 
   /** Takes up a divergence that an earlier start has left open. */
   restore(log: string, divergence: Divergence): void {
-    this.#divergences.set(log, { ...divergence, learners: Math.max(divergence.learners, this.#learners) });
+    this.#divergences.set(log, divergence);
   }
 
   hasDiverged(): boolean {
@@ -346,12 +315,8 @@ export class Agreement {
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };
-    const all = this.#learnersOf(divergence);
-    if (all > this.#learners)
-      return {
-        kind: 'diverged',
-        text: `${text}. No majority of the ${all} learners is known to have one state, and DNS lists only ${this.#learners} of them: start the others with their data folders. If they are gone for good, see docs/run/alerts.md#synoddigestmismatch`,
-      };
+    const all = this.#learners;
+    if (!this.knowsAll) return { kind: 'diverged', text: `${text}. No acceptor has said yet which learners there are` };
     const silent = all - 1 - theirs.size;
     if (silent > 0)
       return {

@@ -8,7 +8,7 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
 import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import type { Agreement, Divergence, Forgotten } from './agreement.ts';
+import type { Agreement, Divergence } from './agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 
 /** What one learner tells another. */
@@ -84,10 +84,10 @@ export class Comparison {
   }
 
   /** A learner is no longer a member, or began again on an empty disk: see `Agreement.forget`. */
-  forget(learner: number, why?: Forgotten): void {
+  forget(learner: number): void {
     const { agreement } = this.#node;
     const hadDiverged = agreement.hasDiverged();
-    agreement.forget(learner, why);
+    agreement.forget(learner);
     if (hadDiverged) this.#node.onDivergence();
   }
 

@@ -40,10 +40,10 @@ interface VersionsPorts {
   /** Those of this learner. */
   readonly machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
   readonly kept: VersionRecords;
-  /** `isSettled`: all learners that run have had time to be found. */
-  readonly directory: { readonly isSettled: boolean };
+  /** `isComplete` is false while there may be learners that are not known here. */
+  readonly directory: { readonly isComplete: boolean };
   /** The other learners that are known now. */
-  readonly others: readonly Other[];
+  readonly others: () => readonly Other[];
 }
 
 export class Versions {
@@ -57,28 +57,21 @@ export class Versions {
   versionOf(machine: string): number {
     const own = this.#ports.machines.get(machine)?.version ?? 1;
     const oldest = oldestVersion(machine);
-    // Others may run that were not found yet.
-    if (this.#ports.others.length === 0 && !this.#ports.directory.isSettled) return oldest;
-    const before = (id: number): number => this.#ports.kept.of(id, machine);
+    if (!this.#ports.directory.isComplete) return oldest;
     const at = ({ id, machines }: Other): number =>
-      machines.size === 0 ? before(id) : Math.max(oldest, machines.get(machine) ?? 0);
-    // DNS does not list a learner that waits for a machine to run on.
-    const awaited = this.#ports.directory.isSettled ? [] : this.#unlisted();
-    return Math.min(own, ...this.#ports.others.map(at), ...awaited.map(before));
-  }
-
-  /** Learners that were heard once, and are not known now. */
-  #unlisted(): number[] {
-    return [...this.#ports.kept.learners].filter((id) => !this.#ports.others.some((link) => link.id === id));
+      machines.size === 0 ? this.#ports.kept.of(id, machine) : Math.max(oldest, machines.get(machine) ?? 0);
+    return Math.min(own, ...this.#ports.others().map(at));
   }
 
   /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
   keep(): void {
-    if (this.#ports.directory.isSettled) this.#ports.kept.forget(this.#unlisted());
-    const heard = this.#ports.others.filter(({ machines }) => machines.size > 0);
+    const { kept, directory } = this.#ports;
+    const others = this.#ports.others();
+    if (directory.isComplete) kept.forget([...kept.learners].filter((id) => !others.some((other) => other.id === id)));
+    const heard = others.filter(({ machines }) => machines.size > 0);
     for (const machine of this.#ports.machines.keys()) {
-      const ofAll = this.#ports.directory.isSettled ? this.versionOf(machine) : 1;
-      this.#ports.kept.keepInUse(machine, ofAll);
+      const ofAll = this.versionOf(machine);
+      kept.keepInUse(machine, ofAll);
       for (const { id, machines } of heard) {
         const reached = Math.max(this.#ports.kept.of(id, machine), ofAll);
         this.#ports.kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
@@ -94,8 +87,7 @@ export class Versions {
   requireEverywhere(machine: string): void {
     const lacks = ({ id, machines }: Other): boolean =>
       machines.size === 0 ? this.#ports.kept.lacked(id, machine) : !machines.has(machine);
-    const awaited = this.#ports.directory.isSettled ? [] : this.#unlisted();
-    const without = this.#ports.others.find(lacks)?.id ?? awaited.find((id) => this.#ports.kept.lacked(id, machine));
+    const without = this.#ports.others().find(lacks)?.id;
     if (without === undefined) return;
     const isInUse = (this.#ports.node.replica.progress(machineLog(machine))?.next ?? 0) > 0;
     if (isInUse && this.#ports.node.missing.withoutModule() === undefined) return;

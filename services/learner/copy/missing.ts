@@ -4,20 +4,10 @@
  */
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
 import type { Learner } from '../../../shared/paxos/learner.ts';
-import type { RecordedLearner } from '../../../shared/paxos/messages.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { Copier } from './copier.ts';
-
-export interface MissingPorts {
-  /** This learner's number. */
-  readonly id: number;
-  /** DNS does not list a learner that is away. A learner that is not on a fixed list was taken out on purpose. */
-  readonly hasDns: boolean;
-  /** All other learners, connected or not. */
-  readonly others: () => readonly number[];
-}
 
 interface Node {
   readonly replica: Replica;
@@ -25,17 +15,16 @@ interface Node {
   readonly followed: FollowedLogs;
   readonly agreement: Agreement;
   readonly copier: Copier;
-  /** The learners that acceptors have recorded; undefined until a quorum has named them. */
-  readonly recordedLearners: readonly RecordedLearner[] | undefined;
 }
 
 export class MissingLogs {
   readonly #node: Node;
-  readonly #ports: MissingPorts;
+  readonly #others: () => readonly number[];
 
-  constructor(node: Node, ports: MissingPorts) {
+  /** `others` gives all other learners, connected or not. */
+  constructor(node: Node, others: () => readonly number[]) {
     this.#node = node;
-    this.#ports = ports;
+    this.#others = others;
   }
 
   /** The Paxos learner may know of a gap before it has asked for a copy. */
@@ -58,44 +47,37 @@ export class MissingLogs {
     return status !== undefined && status.next < status.floor ? status.next : undefined;
   }
 
-  isLost(log: string, others = this.#ports.others()): boolean {
+  isLost(log: string, others = this.#others()): boolean {
     return this.has(log) && this.#nowhere(others)(log);
   }
 
-  lost(others = this.#ports.others()): string[] {
+  lost(others = this.#others()): string[] {
     return this.all().filter(this.#nowhere(others));
   }
 
   /** Those that are not lost, and so are worth waiting for. */
-  toCopy(others = this.#ports.others()): string[] {
+  toCopy(others = this.#others()): string[] {
     const isNowhere = this.#nowhere(others);
     return this.all().filter((log) => !isNowhere(log));
   }
 
-  /** While no other learner is known, one may still be found. */
   #nowhere(others: readonly number[]): (log: string) => boolean {
     const { agreement, copier } = this.#node;
-    const areAllKnown = (others.length > 0 || agreement.isAlone) && this.whyAbsent() === undefined;
-    return (log) => areAllKnown && copier.isLost(log, others);
+    return (log) => agreement.knowsAll && copier.isLost(log, others);
   }
 
-  /** R10: why a learner that is not known here may hold trimmed values, for people. Undefined if there is no such learner. */
-  whyAbsent(): string | undefined {
-    const { id, hasDns, others } = this.#ports;
-    if (!hasDns) return undefined;
-    const recorded = this.#node.recordedLearners;
-    if (recorded === undefined) return 'too few acceptors have said which learners hold trimmed values';
-    const known = [id, ...others()];
-    const absent = recorded.find(({ learner }) => !known.includes(learner));
+  /** For people: a learner that is not among these, and may hold what is missing here (R10). Undefined if there is none. */
+  describeAbsent(connected: readonly number[]): string | undefined {
+    const absent = this.#others().find((learner) => !connected.includes(learner));
     if (absent === undefined) return undefined;
     return (
-      `learner ${absent.learner}, which DNS does not list, may hold what is missing: start it. ` +
-      `Only if its disk is lost for good, give the values up: synodctl learner forget ${absent.disk} --force`
+      `learner ${absent} is not connected, and may hold what is missing: start it. ` +
+      `Only if its disk is lost for good, give the values up: synodctl learner forget ${absent} --force`
     );
   }
 
   /** Why this learner cannot copy state that others have: it was started without a module. Undefined if there is nothing like that. */
-  withoutModule(others = this.#ports.others()): string | undefined {
+  withoutModule(others = this.#others()): string | undefined {
     const { replica } = this.#node;
     const log = this.stoppedWithoutModule().find(
       (each) => this.#heldElsewhere(each, others) > (replica.progress(each)?.held ?? 0),
@@ -108,13 +90,13 @@ export class MissingLogs {
     return followed.stoppedNames(MACHINE_LOG_PREFIX).filter((log) => !replica.hasMachine(log));
   }
 
-  /** A learner that has not answered, or that DNS does not list, may hold all that acceptors have dropped. */
+  /** A learner that has not answered, or is not known yet, may hold all that acceptors have dropped. */
   #heldElsewhere(log: string, others: readonly number[]): number {
     const { machine, agreement } = this.#node;
     const floor = machine.floor(log);
-    const isAbsent = (others.length === 0 && !agreement.isAlone) || this.whyAbsent() !== undefined;
-    // A learner that is not listed may hold more than acceptors have dropped.
-    const absent = isAbsent ? Math.max(floor, agreement.heldByUnlisted(log)) : 0;
-    return Math.max(absent, ...others.map((learner) => agreement.heldBy(learner, log) ?? floor));
+    return Math.max(
+      agreement.knowsAll ? 0 : floor,
+      ...others.map((learner) => agreement.heldBy(learner, log) ?? floor),
+    );
   }
 }

@@ -3,26 +3,24 @@ import { isDeepStrictEqual } from 'node:util';
 import { toHex } from '../../../shared/machine/bytes.ts';
 import type { Divergence } from '../compare/agreement.ts';
 import type { LearnerNode } from '../node.ts';
-import { isFixed } from '../../../shared/process/config/values.ts';
-import type { MemberList } from '../../../shared/process/config/values.ts';
+import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import type { Disputed } from '../../../shared/process/disputed.ts';
 import type { KeptList } from '../../../shared/process/kept-list.ts';
 
-/** Call it before the learner serves anybody. Whoever is not on a fixed list of `learners` was taken out on purpose. */
+/** Call it before the learner serves anybody. The digests of learners that have left the cluster no longer count. */
 export function restoreDivergences(
   { comparison, replica }: LearnerNode,
   kept: KeptList<Disputed>,
-  learners: MemberList,
+  learners: Pick<ListedDirectory, 'ids' | 'isComplete'>,
 ): void {
   const divergences = new Map<string, Divergence>();
   for (const [log, slot, digests] of kept.rows) {
     // A log that is no longer here has no state that could differ.
     if (digests === undefined || replica.progress(log) === undefined) continue;
-    const said = digests.theirs.filter(([learner]) => !isFixed(learners) || learners.has(learner));
+    const said = digests.theirs.filter(([learner]) => !learners.isComplete || learners.ids.includes(learner));
     if (said.every(([, digest]) => digest === digests.mine)) continue;
     const theirs = new Map(said.map(([learner, digest]) => [learner, Buffer.from(digest, 'hex')]));
-    const all = isFixed(learners) ? learners.size : (digests.learners ?? 0);
-    divergences.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs, learners: all });
+    divergences.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs });
   }
   comparison.restore(divergences);
 }
@@ -32,12 +30,12 @@ export function keepDivergences({ agreement, followed, ended }: LearnerNode, kep
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)
     if (agreement.agreed(log, slot) < slot && !ended.has(log)) open.set(log, [log, slot]);
-  for (const { log, slot, mine, theirs, learners } of agreement.divergences()) {
+  for (const { log, slot, mine, theirs } of agreement.divergences()) {
     // A start would not know that a copy only repeats its source, so that digest is asked for again.
     const said = [...theirs]
       .filter(([id, digest]) => !agreement.isCopy(id, log) || isDeepStrictEqual(digest, mine))
       .map(([id, digest]) => [id, toHex(digest)] as const);
-    const digests = { mine: toHex(mine), theirs: said, learners };
+    const digests = { mine: toHex(mine), theirs: said };
     if (followed.find(log)?.differing !== undefined) open.set(log, [log, slot, digests]);
   }
   const rows = [...open.values()];

@@ -6,12 +6,12 @@ import type { Comparisons } from '../compare/comparison.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import type { Channel } from '../../../shared/rpc/link/channel.ts';
 import { FOR_VALUES } from '../../../shared/rpc/tuning.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
-import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../../shared/wire/codec/fields.ts';
+import { bytesOf, hexOf, ID_BYTES, need, NOTHING } from '../../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -37,10 +37,10 @@ const QUEUE_BYTES = 4 * 1024 * 1024;
 const HEARD_MS = 2_000;
 
 export class Peers {
-  /** The other learners that are known now. */
+  /** The other learners whose addresses are known. */
   readonly links: PeerLink[] = [];
   readonly versions: Versions;
-  readonly #directory: Directory;
+  readonly #directory: ListedDirectory;
   readonly #host: MemberPorts;
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
@@ -48,7 +48,7 @@ export class Peers {
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
   constructor(
-    directory: Directory,
+    directory: ListedDirectory,
     host: MemberPorts,
     node: LearnerNode,
     machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>,
@@ -58,7 +58,9 @@ export class Peers {
     this.#host = host;
     this.#node = node;
     this.#machines = machines;
-    this.versions = new Versions({ node, machines, kept, directory, others: this.links });
+    const others = (): Pick<PeerLink, 'id' | 'machines'>[] =>
+      this.ids.map((id) => this.links.find((link) => link.id === id) ?? { id, machines: new Map() });
+    this.versions = new Versions({ node, machines, kept, directory, others });
     for (const [id, address] of directory.members) if (id !== host.header.id) this.links.push(this.#link(id, address));
     this.count();
   }
@@ -89,7 +91,7 @@ export class Peers {
     for (const link of this.links) end(link);
   }
 
-  /** Adds a learner, or moves it to another address. If `address` is undefined, the learner is removed. */
+  /** Adds a learner, or moves it to another address. Without an address, the learner has left the list, or DNS no longer names it. */
   #onMember(id: number, address: string | undefined): void {
     const { comparison } = this.#node;
     if (id === this.#host.header.id) return;
@@ -102,7 +104,7 @@ export class Peers {
     if (address === undefined) {
       this.count();
       comparison.down(id);
-      comparison.forget(id, 'unlisted');
+      if (!this.#directory.ids.includes(id)) comparison.forget(id);
       return;
     }
     const link = this.#link(id, address);
@@ -116,12 +118,14 @@ export class Peers {
     this.#openStreams();
   }
 
-  /**
-   * Updates the number of learners; call it now and then. R11: a majority is counted over all known learners, connected or not. No learner
-   * takes itself for the only one before the others had time to be found.
-   */
+  /** Updates the number of learners. R11: a majority is counted over all listed learners, connected or not. */
   count(): void {
-    this.#node.agreement.setLearners(this.links.length + 1, this.#directory.isSettled);
+    this.#node.agreement.setLearners(this.ids.length + 1, this.#directory.isComplete);
+  }
+
+  /** All other learners, also those whose addresses are not known. */
+  get ids(): number[] {
+    return this.#directory.ids.filter((id) => id !== this.#host.header.id);
   }
 
   /** The other known learners, which should find this start; undefined while DNS has not been asked. */
@@ -178,16 +182,12 @@ export class Peers {
   #introduced(request: CompareRequest, call: Call): PeerLink {
     const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.#host.header, ['learner'], call);
     const link = this.links.find(({ id }) => id === hello.id);
-    if (link === undefined && !this.#directory.isFixed)
+    if (link === undefined)
       throw new SynodError(
         'UNAVAILABLE',
         hello.id === this.#host.header.id
           ? `learner ${hello.id} itself, or another one with its number, answers at this address: DNS may be late. If this lasts, check --id and --learners`
-          : `DNS has not named learner ${hello.id} here yet (--learners)`,
-      );
-    if (link === undefined)
-      return refuse(
-        `learner ${hello.id} is not one of the others here (${this.links.map(({ id }) => String(id)).join(', ')}): check --id and --learners`,
+          : `learner ${hello.id} is not known here yet: it is not on the list of members, or DNS has not named it`,
       );
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
     // R11: two learners with the same number would be counted as one. A learner that was partitioned does not count as running.

@@ -5,7 +5,7 @@
 import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
@@ -34,7 +34,7 @@ const REFUSED = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTI
 const REFUSALS_MIN = 2;
 
 export class ProposerLinks implements Proposers {
-  readonly #directory: Directory;
+  readonly #directory: ListedDirectory;
   readonly #ports: MemberPorts;
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
@@ -47,7 +47,7 @@ export class ProposerLinks implements Proposers {
   #looks = 0;
   #misses = 0;
 
-  constructor(directory: Directory, ports: MemberPorts) {
+  constructor(directory: ListedDirectory, ports: MemberPorts) {
     this.#directory = directory;
     this.#ports = ports;
     this.#proposers = [...directory.members].map(([id, address]) => new Member('proposer', id, address, ports));

@@ -11,11 +11,14 @@ import type { Expected } from '../../../shared/wire/codec/header.ts';
 import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
 import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { SessionsRequest } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type {
+  ForgetLearnerRequest,
+  ForgetLearnerResponse,
+  SessionsRequest,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { LearnerNode } from '../node.ts';
 import { serveCopy } from './copies.ts';
-import type { Forgetting } from './forgetting.ts';
 import type { LearnerMetrics, ReadKind } from '../metrics.ts';
 import type { Machines } from '../serve/machines.ts';
 import type { Peers } from './peers.ts';
@@ -37,7 +40,7 @@ export interface ServiceParts {
   readonly sessionTables: SessionTables;
   readonly peers: Peers;
   readonly copies: Pick<LearnerNode, 'copies' | 'applier'>;
-  readonly forgetting: Forgetting;
+  readonly forget: (request: ForgetLearnerRequest) => Promise<ForgetLearnerResponse>;
   readonly status: StatusPages;
   readonly backup: ReportedBackup;
   readonly metrics: LearnerMetrics;
@@ -49,7 +52,7 @@ export interface ServiceParts {
 }
 
 export function learnerService(parts: ServiceParts): ServedService {
-  const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forgetting, status, metrics } = parts;
+  const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forget, status, metrics } = parts;
   const { requireConfirmed } = parts;
   const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: Call): T => {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
@@ -91,7 +94,7 @@ export function learnerService(parts: ServiceParts): ServedService {
       parts.backup.take(report);
       return {};
     },
-    forgetLearner: (request, call) => forgetting.forget(client(request, call)),
+    forgetLearner: (request, call) => forget(client(request, call)),
     reach: (request, call) => reachNewcomer(client(request, call).acceptor, parts.listed, parts.ports, call.timeoutMs),
     sessions: (request, call) => counted(metrics, 'sessions', sessionTables.send(proposer(request, call), call)),
     compare: (stream) => peers.serve(stream),

@@ -3,7 +3,6 @@ import { STORE_MACHINE, STORE_VERSION } from '../../../shared/kv/command.ts';
 import { createHash, randomBytes } from 'node:crypto';
 import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { isProbeLog } from '../../../shared/base/limits.ts';
 import { CLIENT_KEY_BYTES } from '../../../shared/machine/client-id.ts';
 import { readFacts } from '../../../shared/machine/cluster-facts.ts';
 import { machinesByLog, STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -12,6 +11,7 @@ import { LearnerNode } from '../node.ts';
 import { LearnerTrace } from '../trace.ts';
 import { addressesOf, idsOf, isNewer, quorumOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { NO_ROSTER } from '../../../shared/membership/refusals.ts';
 import { bitCount, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
@@ -19,6 +19,7 @@ import { newIncarnation, realRandom } from '../../../shared/process/clock.ts';
 import { isFixed } from '../../../shared/process/config/values.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
@@ -26,7 +27,7 @@ import type { Member } from '../../../shared/host/member.ts';
 import { ReplicaDamage } from '../../../shared/replica/damage.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { headerIn } from '../../../shared/wire/codec/header.ts';
+import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { AcceptorStreams } from './acceptors.ts';
 import type { LearnerConfig } from '../config.ts';
@@ -37,7 +38,7 @@ import type { VirtualTime } from '../etcd/grpc/server.ts';
 import { Stores } from '../etcd/grpc/stores.ts';
 import { keepDivergences, restoreDivergences } from './divergences.ts';
 import { ProposerLinks } from './proposers.ts';
-import { Forgetting } from './forgetting.ts';
+import { forgetLearner } from './forgetting.ts';
 import { Machines } from '../serve/machines.ts';
 import { LearnerMetrics } from '../metrics.ts';
 import { loadMachines } from '../../../shared/host/own-machines.ts';
@@ -103,6 +104,7 @@ class LearnerProcess implements RunningLearner {
   readonly #ports: LearnerPorts;
   readonly #host: Host;
   readonly #counts: LearnerMetrics;
+  readonly #listed: Readonly<Record<'proposers' | 'learners', ListedDirectory>>;
   readonly #proposers: ProposerLinks;
   readonly #machines: Machines;
   readonly #acceptors: AcceptorStreams;
@@ -121,7 +123,7 @@ class LearnerProcess implements RunningLearner {
     machines: ReadonlyMap<string, StateMachine>,
     ports: LearnerPorts,
   ) {
-    const { id, cluster, acceptors, proposers, learners } = config;
+    const { id, cluster, acceptors } = config;
     const { replica } = data;
     const configuration = configurationId(cluster, [...acceptors.keys()], first.setting);
     const header = { cluster, configuration, role: 'learner', id, incarnation: newIncarnation() } as const;
@@ -134,7 +136,10 @@ class LearnerProcess implements RunningLearner {
     this.#data = data;
     this.#ports = ports;
     this.#host = host;
-    this.#proposers = new ProposerLinks(directoryOf(proposers, 'proposer', config, host.log), host);
+    const listed = (role: 'proposer' | 'learner'): ListedDirectory =>
+      new ListedDirectory(role, directoryOf(config[`${role}s`], role, config, host.log), replica.known.members());
+    this.#listed = { proposers: listed('proposer'), learners: listed('learner') };
+    this.#proposers = new ProposerLinks(this.#listed.proposers, host);
     this.#acceptors = this.#makeAcceptors();
     const ids = this.#acceptors.links.map(({ member }) => member.id);
     this.#trace = new LearnerTrace(host.tracer, ids);
@@ -142,13 +147,7 @@ class LearnerProcess implements RunningLearner {
     const versioned = new Map<string, Pick<StateMachine, 'version'>>(machines).set(STORE_MACHINE, {
       version: STORE_VERSION,
     });
-    this.#peers = new Peers(
-      directoryOf(learners, 'learner', config, host.log),
-      host,
-      this.#node,
-      versioned,
-      data.versions,
-    );
+    this.#peers = new Peers(this.#listed.learners, host, this.#node, versioned, data.versions);
     this.#readiness = new Readiness(this.#node, {
       id,
       clock: host.clock,
@@ -211,7 +210,7 @@ class LearnerProcess implements RunningLearner {
 
   async start(): Promise<void> {
     const host = this.#host;
-    restoreDivergences(this.#node, this.#data.disputed, this.#config.learners);
+    restoreDivergences(this.#node, this.#data.disputed, this.#listed.learners);
     await host.servePages(this.#pages());
     await host.serve({
       services: [this.#service()],
@@ -264,7 +263,6 @@ class LearnerProcess implements RunningLearner {
   }
 
   #keepHouse(): void {
-    this.#peers.count();
     this.#peers.versions.keep();
     keepDivergences(this.#node, this.#data.disputed);
     this.#readiness.look();
@@ -308,17 +306,7 @@ class LearnerProcess implements RunningLearner {
       reads: new Reads(this.#node, this.#host),
       machines: this.#machines,
       sessionTables: new SessionTables(this.#node, this.#host, newHash),
-      forgetting: new Forgetting({
-        get acceptors() {
-          return members();
-        },
-        peers: this.#peers,
-        header,
-        disk: this.replica.identity.disk,
-        knowsAllLogs: () => this.#node.acceptors.knowsAllLogs(this.#node.quorum),
-        lacking: () => this.#node.missing.all().filter((log) => !isProbeLog(log)),
-        recorded: () => this.#node.acceptors.all.flatMap(({ learners }) => learners ?? []),
-      }),
+      forget: (request) => forgetLearner(request, members(), writeHeader(header)),
       subscriptions: this.#subscriptions,
       peers: this.#peers,
       copies: this.#node,
@@ -349,6 +337,14 @@ class LearnerProcess implements RunningLearner {
     this.#trace.acceptors = acceptors;
   }
 
+  #adoptMembers(members: ClusterMembers): void {
+    this.#host.log.info({ number: members.number }, 'a new list of members');
+    for (const directory of Object.values(this.#listed)) directory.adopt(members);
+    this.#peers.count();
+    // A majority for a state may have come or gone with the number of learners.
+    this.#node.onDivergence();
+  }
+
   #isNewer(told: Configuration): boolean {
     return isNewer(told, this.#host.later);
   }
@@ -363,6 +359,7 @@ class LearnerProcess implements RunningLearner {
         this.#reconfigure(newest);
       },
       learnerDisk: this.replica.identity.disk,
+      zone: this.#config.zone,
       acceptors: () => this.#node.acceptors,
       onVotes: (acceptor, slots) => {
         this.#counts.votes(acceptor, slots);
@@ -401,7 +398,6 @@ class LearnerProcess implements RunningLearner {
         saveMs: config['apply.interval'],
         checkMs: config['check.interval'],
         compareMs: config['compare.interval'],
-        hasDns: !isFixed(config.learners),
       },
       {
         clock: {
@@ -422,7 +418,10 @@ class LearnerProcess implements RunningLearner {
           this.#peers.send(learner, comparisons);
         },
         learners: () => this.#peers.reachable(),
-        others: () => this.#peers.links.map(({ id }) => id),
+        others: () => this.#peers.ids,
+        onMembers: (members) => {
+          this.#adoptMembers(members);
+        },
         copy: (learner, question) => ({
           ...openCopy(this.#peers.connectionTo(learner), this.#host.header, question),
           isUnconfirmed: !this.#peers.isUp(learner),

@@ -7,6 +7,7 @@
 import { messageOf } from '../../../shared/base/errors.ts';
 import { everyBeat } from '../../../shared/base/ticker.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import type { ToAcceptor } from '../../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { Member } from '../../../shared/host/member.ts';
@@ -24,6 +25,9 @@ export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
   /** An acceptor names a configuration in the place of the one that was asked for (R17). */
   readonly onConfiguration?: (newest: Configuration) => void;
+  /** An acceptor has shown its list of members, which may be older than one that another has shown (R18). */
+  readonly onMembers?: (members: ClusterMembers) => void;
+  readonly zone?: string | undefined;
 }
 
 interface AcceptorLink {
@@ -178,7 +182,7 @@ export class AcceptorLinks {
     const member = new Member('acceptor', id, address, this.#ports);
     const stream: AcceptorLink['stream'] = member.stream({
       method: raw(AcceptorServiceService.session),
-      hello: () => encodeSessionHello(this.#ports.header),
+      hello: () => encodeSessionHello(this.#ports.header, this.#ports.zone),
       frame: joinFrames,
       bytesOf: (frame: Buffer) => frame.length,
       queueBytesMax: QUEUE_BYTES,
@@ -192,7 +196,8 @@ export class AcceptorLinks {
       onDown: () => {
         post({ kind: 'acceptor-down', acceptor: position });
       },
-      onFrame: ({ messages }) => {
+      onFrame: ({ messages, members }) => {
+        if (members !== undefined) this.#ports.onMembers?.(members);
         for (const message of messages) post({ kind: 'acceptor', from: position, message });
       },
       afterFrame: ({ configuration }) => {

@@ -2,7 +2,8 @@
 import { addressesOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
 import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { AcceptorLinks } from './acceptors.ts';
@@ -14,8 +15,8 @@ import { PeerLinks } from './peers.ts';
 export interface Directories {
   /** Addresses by id, in the order of the ids. */
   readonly acceptors: ReadonlyMap<number, string>;
-  readonly proposers: Directory;
-  readonly learners: Directory;
+  readonly proposers: ListedDirectory;
+  readonly learners: ListedDirectory;
 }
 
 export class Links {
@@ -31,7 +32,7 @@ export class Links {
     this.#directories = directories;
     this.#ports = ports;
     this.acceptors = new AcceptorLinks(directories.acceptors, { ...ports, header: headerIn(ports.header, undefined) });
-    this.peers = new PeerLinks(directories.proposers, ports);
+    this.peers = new PeerLinks(directories.proposers.members, ports);
     this.learners = new LearnerLinks(directories.learners.members, ports);
   }
 
@@ -59,6 +60,12 @@ export class Links {
     const addresses = addressesOf(configuration, this.#directories.acceptors);
     this.acceptors = new AcceptorLinks(addresses, { ...this.#ports, header });
     this.acceptors.start();
+  }
+
+  /** Goes on with the proposers and learners of a newer list (R18). */
+  adopt(members: ClusterMembers): void {
+    this.#directories.proposers.adopt(members);
+    this.#directories.learners.adopt(members);
   }
 
   close(): void {

@@ -6,7 +6,6 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Forward, PeerMessage } from '../../../shared/paxos/peers.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberStream } from '../../../shared/host/member.ts';
 import { checkHeader } from '../../../shared/wire/codec/header.ts';
@@ -38,7 +37,6 @@ const UNCALLABLE_MS = 4_000;
 
 export class PeerLinks {
   readonly #ports: LinkPorts;
-  readonly #isFixed: boolean;
   readonly #expected: Expected;
   readonly #peers = new Map<number, Peer>();
   /** The streams that each peer has open here. */
@@ -46,9 +44,8 @@ export class PeerLinks {
   /** The newest start of each peer that opened a stream here, and the time of its last message. */
   readonly #starts = new Map<number, { readonly incarnation: string; heardAt: number }>();
 
-  constructor({ members, isFixed }: Pick<Directory, 'members' | 'isFixed'>, ports: LinkPorts) {
+  constructor(members: ReadonlyMap<number, string>, ports: LinkPorts) {
     this.#ports = ports;
-    this.#isFixed = isFixed;
     this.#expected = ports.header;
     for (const [id, address] of members) if (id !== ports.header.id) this.#peers.set(id, this.#peer(id, address));
   }
@@ -156,13 +153,13 @@ export class PeerLinks {
     if (id === this.#ports.header.id)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `this is proposer ${id} itself: two processes have the same --id, or ${this.#isFixed ? '--proposers names an address twice' : 'DNS still gives its address for another proposer'}`,
+        `this is proposer ${id} itself: two processes have the same --id, or --proposers or DNS gives its address for another proposer`,
       );
     if (!this.#peers.has(id))
-      throw this.#isFixed
-        ? new SynodError('FAILED_PRECONDITION', `proposer ${id} is not among --proposers here`)
-        : // DNS may have named this proposer there first.
-          new SynodError('UNAVAILABLE', `DNS has not named proposer ${id} here yet (--proposers)`);
+      throw new SynodError(
+        'UNAVAILABLE',
+        `proposer ${id} is not known here yet: it is not on the list of members, or DNS has not named it`,
+      );
     const now = this.#ports.clock.now();
     const other = this.#starts.get(id);
     // A start that was cut off does not count as running: the next one may be at another address.

@@ -4,6 +4,8 @@ import type { ProposerNodeOptions } from '../node.ts';
 import { ProposerTrace } from '../trace.ts';
 import { hasBothQuorums, idsOf, isNewer, quorumOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { findMember, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { FAILED_PROBES_MAX } from '../../../shared/paxos/proposer/probe.ts';
 import { bitCount } from '../../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
@@ -11,6 +13,7 @@ import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId, newIncarnation, realRandom, within } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
@@ -57,6 +60,8 @@ class ProposerProcess implements RunningProposer {
   readonly #metrics: ProposerMetrics;
   readonly #trace: ProposerTrace;
   readonly #hearsay: Hearsay;
+  #members = NO_MEMBERS;
+  #isPreferred = false;
 
   constructor(config: ProposerConfig, ports: RolePorts) {
     const { cluster, id, acceptors } = config;
@@ -115,6 +120,9 @@ class ProposerProcess implements RunningProposer {
     this.links.start();
     this.node.start();
     this.host.checkOwnAddress('proposer', () => this.links.addressOf(this.#config.id));
+    this.host.every(this.host.timing.tickMs, () => {
+      this.#updatePreference();
+    });
     this.host.started();
   }
 
@@ -163,6 +171,25 @@ class ProposerProcess implements RunningProposer {
     });
   }
 
+  #adoptMembers(members: ClusterMembers): void {
+    if (members.number <= this.#members.number) return;
+    this.host.log.info({ number: members.number }, 'a new list of members');
+    this.#members = members;
+    this.links.adopt(members);
+  }
+
+  /** Other proposers hand their logs over to one in the preferred zone, so it asks for them only while it could be elected and serve. */
+  #updatePreference(): void {
+    const { leaderZone } = this.#members;
+    const isPreferred =
+      leaderZone !== '' &&
+      findMember(this.#members, { role: 'proposer', id: this.#config.id })?.zone === leaderZone &&
+      hasBothQuorums(this.#quorum, this.links.acceptors.heard) &&
+      this.notReady().length === 0;
+    if (isPreferred !== this.#isPreferred) this.node.post({ kind: 'preferred', isPreferred });
+    this.#isPreferred = isPreferred;
+  }
+
   #proposePorts(): ProposePorts {
     const { host, links } = this;
     return {
@@ -185,8 +212,8 @@ class ProposerProcess implements RunningProposer {
     return new Links(
       {
         acceptors: config.acceptors,
-        proposers: directoryOf(config.proposers, 'proposer', config, host.log),
-        learners: directoryOf(config.learners, 'learner', config, host.log),
+        proposers: new ListedDirectory('proposer', directoryOf(config.proposers, 'proposer', config, host.log)),
+        learners: new ListedDirectory('learner', directoryOf(config.learners, 'learner', config, host.log)),
       },
       {
         header: host.header,
@@ -203,6 +230,10 @@ class ProposerProcess implements RunningProposer {
         onConfiguration: (newest) => {
           this.#reconfigure(newest);
         },
+        onMembers: (members) => {
+          this.#adoptMembers(members);
+        },
+        zone: config.zone,
         onHearsay: (told) => {
           if (isNewer(told, host.later)) void this.#hearsay.check(told);
         },

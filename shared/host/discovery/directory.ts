@@ -1,11 +1,12 @@
 /**
- * Where the members of a role are. A fixed list never changes. A list that DNS gives is asked for again and again: members come,
+ * Where the settings say that the members of a role are. A fixed list never changes. A list that DNS gives is asked for again and again: members come,
  * move, and are forgotten only after long, because DNS may be silent or late, and proves nothing about who is alive.
  */
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { everyMs } from '../../base/every.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
+import { MEMBERS_MAX } from '../../membership/member-list.ts';
 import { dnsNameText, ID_MAX, memberNumber } from '../../process/config/values.ts';
 import type { DnsName } from '../../process/config/values.ts';
 
@@ -20,7 +21,7 @@ export interface Watcher {
 export interface Directory {
   /** Addresses by id, as they are known now. */
   readonly members: ReadonlyMap<number, string>;
-  /** Whoever is not on the list never will be. */
+  /** The settings have the addresses themselves, and not a name for DNS. */
   readonly isFixed: boolean;
   /** The list is fixed, or DNS has answered once, if only that there is nobody. */
   readonly isAsked: boolean;
@@ -94,8 +95,6 @@ interface Member {
 const SILENCE = { responds: 0, listens: 1, absent: 2 } as const;
 type Silences = ReadonlyMap<string, number>;
 
-/** Members of a role at most: every one costs connections, and what DNS says is not ours to bound. */
-export const MEMBERS_MAX = 256;
 /** Names in warnings that were said already: what DNS says is bounded here. */
 const SAID_MAX = 1_000;
 

@@ -7,9 +7,10 @@ import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { MEMBERS_MAX } from '../../membership/member-list.ts';
 import { hostPortText } from '../../process/config/values.ts';
 import type { DnsName, HostPort } from '../../process/config/values.ts';
-import { MEMBERS_MAX, NoAnswer } from './directory.ts';
+import { NoAnswer } from './directory.ts';
 import type { MemberLookup, Named } from './directory.ts';
 
 export interface DnsLookupOptions {

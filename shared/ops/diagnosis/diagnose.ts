@@ -177,10 +177,10 @@ function* clusterProblems(
   else if (new Set(versions).size > 1) yield { code: 'versions-differ', versions: [...new Set(versions)].sort() };
 }
 
-/** Whether no quorum of acceptors hears as many listed learners as trimming needs. Nothing else notices one that DNS has dropped. */
+/** Whether no quorum of acceptors hears as many learners as trimming needs. */
 function lacksHolders(members: readonly Member[], voters: Voters): boolean {
   const lacking = answering('acceptor', members).flatMap(({ id, said, standby }) => {
-    const holders = heardBy(said, 'learner').filter((each) => linkOf(said, 'learner', each)?.doubt === undefined);
+    const holders = heardBy(said, 'learner');
     return standby === undefined && said.status.speaks && new Set(holders).size < (said.status.journal?.holders ?? 0)
       ? id
       : [];

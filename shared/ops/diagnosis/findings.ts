@@ -104,7 +104,6 @@ export type Problem =
   | { readonly code: 'backup-incomplete'; readonly why: string }
   | { readonly code: 'not-ready'; readonly why: string }
   | { readonly code: 'not-asked'; readonly role: RoleName }
-  | { readonly code: 'learner-unlisted'; readonly learner: number; readonly why: string }
   | { readonly code: 'peers-unheard'; readonly peers: readonly Who[] }
   | { readonly code: 'journal-filling' }
   | { readonly code: 'protocols-differ'; readonly protocols: readonly number[] }
@@ -162,7 +161,6 @@ export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   'slow-disk': { severity: 'warning', graceMs: tickMs },
   'slow-link': { severity: 'warning', graceMs: 2 * tickMs },
   lag: { severity: 'warning' },
-  'learner-unlisted': { severity: 'warning' },
   'few-holders': { severity: 'warning', isInSummary: true },
   'few-copies': { severity: 'warning', isInSummary: true, graceMs: 2 * tickMs },
   'not-ready': { severity: 'warning', isInSummary: true },

@@ -52,9 +52,7 @@ export function whyNotReady(said: Said): string {
 }
 
 function* ofAcceptor(said: SaidBy<'acceptor'>): Generator<Problem> {
-  const { journal, speaks, links } = said.status;
-  for (const { id, doubt } of links)
-    if (doubt !== undefined) yield { code: 'learner-unlisted', learner: id, why: doubt };
+  const { journal, speaks } = said.status;
   if (journal === undefined) return;
   const { hasRoom, bytes, bytesMax, syncUs = 0 } = journal;
   // A journal without room that may still grow has found no place to do so.

@@ -530,10 +530,6 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       '只有它们都正常，这个结论才成立。',
     ],
   }),
-  'learner-unlisted': ({ learner }, who) => ({
-    en: ['learner not listed', `learner ${learner} is NOT LISTED, so its disk does not count at ${who.en}`],
-    zh: ['学习者未列入', `学习者 ${learner} 未被列入，${who.zh} 不计入它的磁盘`],
-  }),
   'peers-unheard': ({ peers }, who) => ({
     en: ['does not hear', `${who.en} does not hear ${nameOf(...peers).en}`],
     zh: ['听不到', `${who.zh} 听不到${nameOf(...peers).zh}`],

@@ -227,14 +227,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   /** R13: the last slot with a vote, for a read index. */
   #onQuestion(to: string, { log, id }: TipQuestion): void {
     const readIndex = this.state.isEnded(log) ? ENDED_TIP : (this.state.logs.get(log)?.highest ?? -1);
-    const message = {
-      kind: 'tip',
-      log,
-      id,
-      tip: readIndex,
-      ...(id === PROBE_ID && { learners: this.state.learners }),
-    } as const;
-    this.#out.push({ kind: 'reply-tip', to, message });
+    this.#out.push({ kind: 'reply-tip', to, message: { kind: 'tip', log, id, tip: readIndex } });
   }
 
   // ── events ───────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -265,12 +258,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         for (const [owner, { at }] of this.#heard)
           if (this.#now - at > this.#options.graceMs + HEARD_MS) this.#heard.delete(owner);
         return this.#trimming.tick(this.#now);
-      case 'forget':
-        return out.push({
-          kind: 'reply-forget',
-          to: event.from,
-          refused: this.#trimming.onForget(event.disk, event.force),
-        });
       case 'rewrite':
         return this.#oldVotes.rewrite(event, loaded);
       case 'close':

@@ -4,6 +4,8 @@ import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { tombstoneOf, tombstonePages } from '../../base/tombstone.ts';
 import { compareBallots, isInherited, maxBallot, sameBallot } from '../ballot.ts';
 import type { AcceptorRecord, RecordedLearner } from '../messages.ts';
+import { ANY_TWO_DISKS } from './holders.ts';
+import type { HolderRule } from './holders.ts';
 import { isPartial, newLog, open, raise, raiseWatermark, restoreHead, statusOf } from './log.ts';
 import type { AcceptorLogStatus, LogRecord } from './log.ts';
 
@@ -15,10 +17,8 @@ export class AcceptorState {
   readonly tombstones = new Set<string>();
   /** The disk of each learner that may hold trimmed values. */
   readonly learnerDisks = new Map<number, string>();
-  /** The learner disks that an operator has dropped: their reports no longer count. */
-  readonly forgotten = new Set<string>();
-  /** How many learner disks must hold a slot before its votes are dropped. The role sets a rule that follows its quorum system. */
-  holdersNeeded = (): number => 2;
+  /** Which learners must hold a slot before its votes are dropped. The role sets a rule that follows its list of members. */
+  holderRule = (): HolderRule => ANY_TWO_DISKS;
   /** Sums over all logs. */
   readonly totals = {
     /** Logs with the reserved prefix. */
@@ -40,9 +40,19 @@ export class AcceptorState {
     return this.#logs.size + this.totals.coming;
   }
 
-  /** The learners that have connected, in any start or configuration, and were not forgotten. */
+  /** The learners that have connected, in any start or configuration. */
   get learners(): RecordedLearner[] {
     return Array.from(this.learnerDisks, ([learner, disk]) => ({ learner, disk }));
+  }
+
+  learnerOf(disk: string): number | undefined {
+    for (const [learner, its] of this.learnerDisks) if (its === disk) return learner;
+    return undefined;
+  }
+
+  /** Those of these learners that have reported to hold all slots of a log below its floor. */
+  holdersOfTrimmed({ floor, holders }: LogRecord, learners: readonly number[]): number[] {
+    return learners.filter((learner) => (holders.get(this.learnerDisks.get(learner) ?? '')?.held ?? 0) >= floor);
   }
 
   isEnded(name: string): boolean {
@@ -111,18 +121,12 @@ export class AcceptorState {
 
   recordLearner({ learner, disk }: RecordedLearner): void {
     this.learnerDisks.set(learner, disk);
-    this.forgotten.delete(disk);
-  }
-
-  forgetLearner(disk: string): void {
-    this.forgotten.add(disk);
-    for (const [learner, its] of this.learnerDisks) if (its === disk) this.learnerDisks.delete(learner);
   }
 
   /** `position` is undefined for the records at the head of the journal's oldest segment. */
   restore(record: AcceptorRecord, position: number | undefined): void {
     if (record.kind === 'learner') return this.recordLearner(record);
-    if (record.kind === 'forget') return this.forgetLearner(record.learnerDisk);
+    if (record.kind === 'forget') return void this.learnerDisks.delete(this.learnerOf(record.learnerDisk) ?? 0);
     if (record.kind === 'ended') return this.end(record.log);
     if (record.kind === 'tombstones') {
       for (const tombstone of record.tombstones) this.tombstones.add(tombstone);
@@ -172,6 +176,5 @@ export class AcceptorState {
       };
     for (const tombstones of tombstonePages(this.tombstones)) yield { kind: 'tombstones', tombstones };
     for (const each of this.learners) yield { kind: 'learner', ...each };
-    for (const learnerDisk of this.forgotten) yield { kind: 'forget', learnerDisk };
   }
 }

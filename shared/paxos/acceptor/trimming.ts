@@ -1,9 +1,11 @@
 /** An acceptor drops votes once enough learner disks hold them (R10), and whole logs once enough say that they were ended. */
 import type { Held } from '../messages.ts';
+import { countMissing, counts, findHeldSlot } from './holders.ts';
+import type { HolderRule } from './holders.ts';
 import type { LogRecord } from './log.ts';
 import type { Output } from './output.ts';
 import type { AcceptorState } from './state.ts';
-import type { AcceptorOptions, NotForgotten, Returned } from './types.ts';
+import type { AcceptorOptions, Returned } from './types.ts';
 
 export class Trimming {
   /** The journal may have dropped what is below this position. */
@@ -18,8 +20,8 @@ export class Trimming {
   /** By log: the disks that say that it was ended, each with its stream, until there are enough of them. */
   readonly #ending = new Map<string, Map<string, string>>();
   #trimAt = 0;
-  /** The number of holders with which floors were last computed. */
-  #holders = 0;
+  /** The rule with which floors were last computed, as JSON. */
+  #lastRule = '';
 
   constructor(state: AcceptorState, out: Output, options: AcceptorOptions) {
     this.#state = state;
@@ -39,7 +41,7 @@ export class Trimming {
 
   onHeld(disk: string, held: Held): void {
     const log = this.#state.logs.get(held.log);
-    if (log === undefined || this.#state.forgotten.has(disk)) return;
+    if (log === undefined) return;
     log.holders.set(disk, held);
     this.#dirty.add(log.name);
   }
@@ -55,10 +57,11 @@ export class Trimming {
       return undefined;
     }
     // Learners say it again until they have an answer.
-    if (!out.fitsTrimming || state.forgotten.has(disk)) return undefined;
+    if (!out.fitsTrimming) return undefined;
     const disks = this.#ending.get(name) ?? new Map<string, string>();
     this.#ending.set(name, disks.set(disk, from));
-    if (disks.size < this.#state.holdersNeeded()) return undefined;
+    const learners = Array.from(disks.keys(), (each) => state.learnerOf(each));
+    if (countMissing(state.holderRule(), learners) > 0) return undefined;
     const log = state.logs.get(name);
     out.persist({ kind: 'ended', log: name });
     out.note({ kind: 'trimmed', log: name, floor: (log?.highest ?? -1) + 1 });
@@ -68,33 +71,18 @@ export class Trimming {
     return log;
   }
 
-  /** An operator drops a learner disk. Returns why not, if it stays. */
-  onForget(disk: string, force: boolean): NotForgotten | undefined {
-    for (const { name, floor, holders } of force ? [] : this.#state.logs.values()) {
-      const others = [...holders].filter(([other, { held }]) => other !== disk && held >= floor);
-      if (floor > 0 && others.length < this.#state.holdersNeeded()) return { kind: 'needed', log: name, floor };
-    }
-    if (!this.#out.fits()) return { kind: 'space' };
-    if (!this.#state.forgotten.has(disk)) this.#out.persist({ kind: 'forget', learnerDisk: disk });
-    this.#state.forgetLearner(disk);
-    this.#dropReports(disk);
-    return undefined;
-  }
-
   tick(now: number): void {
     if (now - this.#trimAt < this.#options.trimMs) return;
     this.#trimAt = now;
     // R10: before the floors that rise on their word.
     this.#writeLearners();
-    const holders = this.#state.holdersNeeded();
-    // After `learner forget`, the reports that are already here may be enough, and an idle log gets no new ones.
-    if (holders < this.#holders) for (const name of this.#state.logs.keys()) this.#dirty.add(name);
-    this.#holders = holders;
+    const rule = this.#state.holderRule();
+    if (JSON.stringify(rule) !== this.#lastRule) this.#onNewRule(rule);
     for (const name of this.#dirty) {
       if (!this.#out.fitsTrimming) break;
       this.#dirty.delete(name);
       const log = this.#state.logs.get(name);
-      if (log !== undefined) this.#raiseFloor(log);
+      if (log !== undefined) this.#raiseFloor(log, rule);
     }
     let oldest = this.#out.position;
     for (const { index } of this.#state.logs.values()) oldest = Math.min(oldest, index.oldest ?? oldest);
@@ -103,9 +91,20 @@ export class Trimming {
     this.#out.push({ kind: 'trim', below: oldest });
   }
 
-  #raiseFloor(log: LogRecord): void {
-    const agreed = [...log.holders.values()].map((h) => Math.min(h.held, h.agreed)).sort((a, b) => b - a);
-    const floor = Math.min(agreed[this.#holders - 1] ?? 0, log.highest + 1);
+  #onNewRule(rule: HolderRule): void {
+    this.#lastRule = JSON.stringify(rule);
+    // The id of a removed learner may be given to a new one, for which the old disk must not speak.
+    for (const { learner, disk } of this.#state.learners) if (!counts(rule, learner)) this.#dropReports(disk);
+    // The reports that are already here may be enough now, and an idle log gets no new ones.
+    for (const name of this.#state.logs.keys()) this.#dirty.add(name);
+  }
+
+  #raiseFloor(log: LogRecord, rule: HolderRule): void {
+    const holdings = Array.from(log.holders, ([disk, { held, agreed }]) => ({
+      learner: this.#state.learnerOf(disk),
+      slot: Math.min(held, agreed),
+    }));
+    const floor = Math.min(findHeldSlot(rule, holdings), log.highest + 1);
     if (floor <= log.floor) return;
     // R10: the floor is durable before the votes are dropped, because `trim` waits for all records before it.
     this.#out.persist({ kind: 'floor', log: log.name, floor });

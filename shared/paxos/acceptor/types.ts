@@ -52,13 +52,9 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
 /** A learner that has connected. */
 export interface Returned {
   readonly disk: string;
-  /** Its number; undefined if its disk must not count as a holder. */
+  /** Its number. Without one, its disk is not recorded. */
   readonly learner?: number | undefined;
 }
-
-/** `needed`: too few other disks are known to hold the log below its floor. */
-export type NotForgotten =
-  { readonly kind: 'needed'; readonly log: string; readonly floor: number } | { readonly kind: 'space' };
 
 /** `from`: the stream or call that the event came from, to which replies are sent. */
 export type AcceptorEvent =
@@ -67,7 +63,6 @@ export type AcceptorEvent =
   | { readonly kind: 'learner'; readonly from: string; readonly disk: string; readonly message: LearnerToAcceptor }
   | ({ readonly kind: 'learner-joined'; readonly from: string } & Returned)
   | { readonly kind: 'question'; readonly from: string; readonly message: TipQuestion }
-  | { readonly kind: 'forget'; readonly from: string; readonly disk: string; readonly force: boolean }
   /** Without votes: the load has waited too long, and nothing was read (R14). */
   | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] | undefined }
   /**
@@ -95,7 +90,6 @@ export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly to: string; readonly message: FromAcceptor }
   | { readonly kind: 'reply-learner'; readonly to: string; readonly message: ToLearner | Ended }
   | { readonly kind: 'reply-tip'; readonly to: string; readonly message: Tip }
-  | { readonly kind: 'reply-forget'; readonly to: string; readonly refused: NotForgotten | undefined }
   /** False: the journal has no room for the records, and none is stored. */
   | { readonly kind: 'reply-inherit'; readonly to: string; readonly isStored: boolean }
   /** A vote, for all learners that follow. */

@@ -187,6 +187,8 @@ export type ProposerEvent =
   | { readonly kind: 'peer-down'; readonly peer: number; readonly refused: boolean }
   /** Another proposer joined the list of proposers, or left it. */
   | { readonly kind: 'peer-listed' | 'peer-forgotten'; readonly peer: number }
+  /** Whether this proposer is in the zone that the cluster prefers for its leaders, and is able to lead. */
+  | { readonly kind: 'preferred'; readonly isPreferred: boolean }
   | {
       readonly kind: 'sessions';
       readonly log: string;

@@ -11,6 +11,7 @@ import { note, type Context } from './context.ts';
 interface Peer {
   readonly id: number;
   alive: boolean;
+  isPreferred: boolean;
   incarnation: string;
   heardAt: number;
   /** After this long without a heartbeat it counts as dead. Drawn again each time that it comes back. Milliseconds. */
@@ -22,6 +23,8 @@ interface Peer {
 }
 
 export class Election {
+  /** While this is true, this proposer is first in line for logs, together with the peers that say the same of themselves. */
+  isPreferred = false;
   readonly #ctx: Context;
   readonly #peers = new Map<number, Peer>();
   readonly #led = new Map<string, Ballot>();
@@ -43,6 +46,7 @@ export class Election {
     this.#peers.set(id, {
       id,
       alive: false,
+      isPreferred: false,
       incarnation: '',
       heardAt: -Infinity,
       silenceMs: 0,
@@ -85,9 +89,16 @@ export class Election {
 
   /** The live proposer that is first in line for a log without a leader. `without`: another one than this proposer. */
   first(log: string, without?: 'self'): number | undefined {
-    const live = [...this.#peers.values()].filter((peer) => peer.alive).map((peer) => peer.id);
-    if (without === undefined) live.push(this.#ctx.self.proposer);
-    return live.length === 0 ? undefined : firstLeader(log, live);
+    const live: Pick<Peer, 'id' | 'isPreferred'>[] = [...this.#peers.values()].filter((peer) => peer.alive);
+    if (without === undefined) live.push({ id: this.#ctx.self.proposer, isPreferred: this.isPreferred });
+    const preferred = live.filter((each) => each.isPreferred);
+    const ids = (preferred.length > 0 ? preferred : live).map(({ id }) => id);
+    return ids.length === 0 ? undefined : firstLeader(log, ids);
+  }
+
+  /** Whether a live peer is preferred as a leader, and this proposer is not. */
+  get isOutranked(): boolean {
+    return !this.isPreferred && this.#peers.values().some((peer) => peer.alive && peer.isPreferred);
   }
 
   get ledLogs(): ReadonlyMap<string, Ballot> {
@@ -162,6 +173,7 @@ export class Election {
       peer.ledDigest = 0;
     }
     this.#heard(peer);
+    peer.isPreferred = message.isPreferred === true;
     const differs = message.ledCount !== peer.led.size || message.ledDigest !== peer.ledDigest;
     if (!differs || this.#ctx.now - peer.askedAt < this.#ctx.options.timeoutMs) return;
     peer.askedAt = this.#ctx.now;
@@ -229,6 +241,7 @@ export class Election {
         incarnation: self.incarnation,
         ledCount: this.#led.size,
         ledDigest: this.#ledDigest,
+        ...(this.isPreferred && !this.#ctx.isDraining && { isPreferred: true }),
       };
       for (const peer of this.#peers.values()) this.#ctx.out.push({ kind: 'to-peer', to: peer.id, message: heartbeat });
       if (this.#led.size > 0) this.#ctx.out.push({ kind: 'to-acceptor', to: undefined, message: { kind: 'alive' } });

@@ -1,7 +1,7 @@
 /**
- * Leadership that moves to another proposer because people want it: an operator moves one log, or this proposer shuts
- * down and hands over all of them. Either way the leader first finishes what is in flight, then resigns, then tells its
- * successor.
+ * Leadership that moves to another proposer because people want it: an operator moves one log, or this proposer hands
+ * over all of them, because it shuts down or another zone is preferred. Either way the leader first finishes what is in
+ * flight, then resigns, then tells its successor.
  */
 import type { Ballot } from '../ballot.ts';
 import type { Cause } from './causes.ts';
@@ -18,6 +18,9 @@ interface Move {
   readonly until: number;
   isHandedOver: boolean;
 }
+
+/** A leader keeps a log for this long before it yields. If the preferred proposer fails to take over, writes then go on between its attempts. */
+const YIELD_AFTER_MS = 5_000;
 
 export class Moves {
   readonly #ctx: Context;
@@ -71,9 +74,17 @@ export class Moves {
 
   /** While this proposer shuts down: has leaders resign as soon as they may. */
   startResigning(): void {
-    if (!this.#ctx.isDraining) return;
+    if (this.#ctx.isDraining) this.#resignAll(Infinity);
+  }
+
+  /** Call it at each tick. Leaders return to the preferred zone once a proposer there is able to lead. */
+  yieldToPreferred(): void {
+    if (this.#election.isOutranked) this.#resignAll(this.#ctx.now - YIELD_AFTER_MS);
+  }
+
+  #resignAll(electedBefore: number): void {
     for (const leader of this.#proposers.all()) {
-      if (!leader.isServing || !this.#proposers.mayResign(leader.log)) continue;
+      if (!leader.isServing || (leader.since ?? 0) > electedBefore || !this.#proposers.mayResign(leader.log)) continue;
       leader.startResigning();
       this.#proposers.touch(leader);
     }
@@ -89,12 +100,15 @@ export class Moves {
       return;
     }
     const to = move?.to ?? this.#election.first(log, 'self');
-    if (!leader.tryResign(move === undefined ? 'shutting down' : 'an operator moved the log')) return;
+    const { isDraining, now, options } = this.#ctx;
+    const why =
+      move !== undefined ? 'an operator moved the log' : isDraining ? 'shutting down' : 'another zone is preferred';
+    if (!leader.tryResign(why)) return;
     leader.candidacy.follow(to);
     if (move !== undefined) {
       move.isHandedOver = true;
       leader.candidacy.handOver(move.to, move.until);
-    }
+    } else if (to !== undefined && !isDraining) leader.candidacy.handOver(to, now + 4 * options.timeoutMs);
     if (to !== undefined) this.#handOver(log, to);
     this.#proposers.touch(leader);
   }

@@ -125,6 +125,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
         return this.#election.add(event.peer);
       case 'peer-forgotten':
         return this.#routing.onPeerGone(event.peer, this.#election.forget(event.peer));
+      case 'preferred':
+        this.#election.isPreferred = event.isPreferred;
+        return;
       case 'sessions':
         return this.#onSessions(event);
       case 'log-ended':
@@ -282,6 +285,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#proposers.onTick((leader) => {
       this.#routing.review(leader);
     });
+    this.#moves.yieldToPreferred();
     this.#decrees.onTick();
     this.#fast.onTick();
     this.#gapFill.onTick();

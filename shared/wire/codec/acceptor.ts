@@ -23,6 +23,7 @@ import type {
   WouldPromise,
 } from '../../paxos/messages.ts';
 import type { Configuration } from '../../membership/configuration.ts';
+import type { ClusterMembers } from '../../membership/member-list.ts';
 import { Batch } from '../../base/batch.ts';
 import { copyOf } from '../../base/bytes.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
@@ -58,14 +59,15 @@ import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readWelcome, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
+import { readMembers, readZone, writeMembers } from './members.ts';
 import { PULSE } from './pulse.ts';
 import type { Pulsed } from './pulse.ts';
 
 // ── frames ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** The first frame of a session, which identifies the proposer. */
-export function encodeSessionHello(header: Header): Buffer {
-  return asBuffer(SessionRequest.encode({ hello: writeHeader(header), messages: [] }).finish());
+export function encodeSessionHello(header: Header, zone = ''): Buffer {
+  return asBuffer(SessionRequest.encode({ hello: writeHeader(header), zone, messages: [] }).finish());
 }
 
 /** One frame with these messages, for any number of acceptors. */
@@ -83,14 +85,14 @@ function encodeAccept(m: Accept): Buffer {
 }
 
 function encodeOne(m: ToAcceptor): Buffer {
-  return asBuffer(SessionRequest.encode({ hello: undefined, messages: [writeToAcceptor(m)] }).finish());
+  return asBuffer(SessionRequest.encode({ hello: undefined, zone: '', messages: [writeToAcceptor(m)] }).finish());
 }
 
 /** Decodes a proposer's frame. Throws INVALID_ARGUMENT; one bad message refuses the whole frame. */
 export function decodeSessionRequest(
   bytes: Uint8Array,
-): { hello: Header | undefined; messages: ToAcceptor[] } & Pulsed {
-  const frame: { hello: Header | undefined; messages: ToAcceptor[]; pulse?: number } = {
+): { hello: Header | undefined; zone?: string; messages: ToAcceptor[] } & Pulsed {
+  const frame: { hello: Header | undefined; zone?: string; messages: ToAcceptor[]; pulse?: number } = {
     hello: undefined,
     messages: [],
   };
@@ -100,17 +102,19 @@ export function decodeSessionRequest(
       if (field === PULSE) frame.pulse = value;
     },
     onOthers: (others) => {
-      const { hello, messages } = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), others);
+      const { hello, zone, messages } = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), others);
       if (hello !== undefined) frame.hello = readHeader(hello);
+      if (zone !== '') frame.zone = readZone(zone, 'zone');
       for (const message of messages) frame.messages.push(readToAcceptor(message));
     },
   });
   return frame;
 }
 
-/** The first frame of the reply to a session: the acceptor and its disk. */
-export function encodeSessionWelcome(welcome: Welcome): Buffer {
-  return asBuffer(SessionResponse.encode({ welcome: writeWelcome(welcome), messages: [] }).finish());
+/** The first frame of the reply to a session: the acceptor, its disk and its list of members. A later list comes without a welcome. */
+export function encodeSessionWelcome(welcome: Welcome | undefined, members?: ClusterMembers): Buffer {
+  const frame = { welcome: welcome && writeWelcome(welcome), members: members && writeMembers(members), messages: [] };
+  return asBuffer(SessionResponse.encode(frame).finish());
 }
 
 export function encodeFromAcceptor(messages: readonly FromAcceptor[]): Buffer {
@@ -135,6 +139,7 @@ export interface SessionFrame extends Pulsed {
   readonly messages: FromAcceptor[];
   /** In the last frame of a stream whose configuration is closed. */
   readonly configuration?: Configuration;
+  readonly members?: ClusterMembers;
 }
 
 /** Reads an acceptor's frame. Throws INVALID_ARGUMENT. */
@@ -146,13 +151,14 @@ export function decodeSessionResponse(bytes: Uint8Array): SessionFrame {
       if (field === PULSE) frame.pulse = value;
     },
     onOthers: (others) => {
-      const { welcome, messages, configuration } = parse(
+      const { welcome, messages, configuration, members } = parse(
         'synod.v1.SessionResponse',
         (b) => SessionResponse.decode(b),
         others,
       );
       if (welcome !== undefined) frame.welcome = readWelcome(welcome);
       if (configuration !== undefined) frame.configuration = readConfiguration(configuration);
+      if (members !== undefined) frame.members = readMembers(members);
       for (const message of messages) frame.messages.push(readFromAcceptor(message));
     },
   });

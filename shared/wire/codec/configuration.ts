@@ -2,10 +2,14 @@
 import { BALLOT_ZERO } from '../../paxos/ballot.ts';
 import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '../../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../membership/configuration.ts';
+import { NO_MEMBERS } from '../../membership/member-list.ts';
+import type { ClusterMembers } from '../../membership/member-list.ts';
+import { isConfiguration } from '../../membership/successor.ts';
 import type { ConfigurationState } from '../../membership/successor.ts';
 import { ConfigurationRecord } from '../gen/journal/v1/record.ts';
 import type { ConfigurationMember as WireMember } from '../gen/synod/v1/configuration.ts';
 import { Configuration as WireConfiguration } from '../gen/synod/v1/configuration.ts';
+import { MemberList } from '../gen/synod/v1/members.ts';
 import {
   bytesOf,
   hexOf,
@@ -15,14 +19,14 @@ import {
   need,
   NOTHING,
   parse,
+  readAddress,
   readBallot,
+  readText,
   refuse,
   whole,
   writeBallot,
 } from './fields.ts';
-
-/** Characters of an address, and of each text for people. */
-export const TEXT_MAX = 300;
+import { readMembers, writeMembers } from './members.ts';
 
 export function writeConfiguration(c: Configuration): WireConfiguration {
   return {
@@ -31,6 +35,7 @@ export function writeConfiguration(c: Configuration): WireConfiguration {
     previous: c.previous === '' ? NOTHING : bytesOf(c.previous, INCARNATION_BYTES, 'configuration.previous'),
     origin: c.origin === undefined ? NOTHING : bytesOf(c.origin, ID_BYTES, 'configuration.origin'),
     members: c.members.map(writeMember),
+    memberList: c.memberList ?? 0,
   };
 }
 
@@ -66,23 +71,12 @@ export function readConfiguration(wire: WireConfiguration | undefined, field = '
     by: readText(c.by, `${field}.by`),
     change: readText(c.change, `${field}.change`),
     atMs: whole(c.atMs, `${field}.at_ms`),
+    ...(c.memberList > 0 && { memberList: whole(c.memberList, `${field}.member_list`) }),
   };
   quorumOf(read);
   checkMembers(read.members);
   if (number > 1 && idOf(read) !== read.id) refuse(`${field}.id is ${read.id}, and its contents have ${idOf(read)}`);
   return read;
-}
-
-/** Throws INVALID_ARGUMENT unless it is a name, an IPv4 address or an IPv6 address in brackets, and a port. */
-export function readAddress(address: string, field: string): string {
-  const port = Number(/^(?:[\w.-]+|\[[\da-f:.]+\]):(\d{1,5})$/i.exec(readText(address, field))?.[1]);
-  return port >= 1 && port <= 65_535 ? address : refuse(`${field} is ${JSON.stringify(address)}: HOST:PORT is needed`);
-}
-
-export function readText(text: string, field: string, max = TEXT_MAX): string {
-  if (text.length > max) refuse(`${field} has ${text.length} characters: the limit is ${max}`);
-  // It is shown in terminals.
-  return /\p{Cc}/u.test(text) ? refuse(`${field} has a control character`) : text;
 }
 
 /** Throws INVALID_ARGUMENT unless the numbers ascend, and the newest comes with the one before, from which its members inherit. */
@@ -108,31 +102,47 @@ function decodeWire(bytes: Uint8Array): WireConfiguration {
   return parse('synod.v1.Configuration', (b) => WireConfiguration.decode(b), bytes);
 }
 
+function encodeMembers(members: ClusterMembers): Uint8Array {
+  return members.number === 0 ? NOTHING : MemberList.encode(writeMembers(members)).finish();
+}
+
+function decodeMembers(bytes: Uint8Array): ClusterMembers {
+  return bytes.length === 0
+    ? NO_MEMBERS
+    : readMembers(parse('synod.v1.MemberList', (b) => MemberList.decode(b), bytes));
+}
+
 /** The bytes of a journal.v1.ConfigurationRecord. */
-export function encodeConfigurationState({ history, journals, register }: ConfigurationState): Uint8Array {
+export function encodeConfigurationState({ history, journals, members, register }: ConfigurationState): Uint8Array {
   const { promised, vote } = register;
   return ConfigurationRecord.encode({
     history: history.map(encodeConfiguration),
     journals: journals.map(({ number, isComplete: complete }) => ({ number, complete })),
     promised: writeBallot(promised),
     voted: vote === undefined ? undefined : writeBallot(vote.ballot),
-    successor: vote === undefined ? NOTHING : encodeConfiguration(vote.successor),
+    successor: vote !== undefined && isConfiguration(vote.successor) ? encodeConfiguration(vote.successor) : NOTHING,
+    nextMembers: vote === undefined || isConfiguration(vote.successor) ? NOTHING : encodeMembers(vote.successor),
+    members: encodeMembers(members),
   }).finish();
 }
 
 /** Throws INVALID_ARGUMENT if the bytes are not such a record. */
 export function decodeConfigurationState(bytes: Uint8Array): ConfigurationState {
   const record = parse('journal.v1.ConfigurationRecord', (b) => ConfigurationRecord.decode(b), bytes);
-  const { promised, voted, successor } = record;
+  const { promised, voted, successor, nextMembers } = record;
   return {
     history: readHistory(record.history.map(decodeWire)),
     journals: record.journals.map(({ number, complete: isComplete }) => ({ number, isComplete })),
+    members: decodeMembers(record.members),
     register: {
       promised: promised === undefined ? BALLOT_ZERO : readBallot(promised, 'promised'),
       vote:
         voted === undefined
           ? undefined
-          : { ballot: readBallot(voted, 'voted'), successor: readConfiguration(decodeWire(successor)) },
+          : {
+              ballot: readBallot(voted, 'voted'),
+              successor: nextMembers.length > 0 ? decodeMembers(nextMembers) : readConfiguration(decodeWire(successor)),
+            },
     },
   };
 }

@@ -240,3 +240,18 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 function utf8Size(text: string): number {
   return Buffer.byteLength(text, 'utf8');
 }
+
+/** Characters of an address, and of each text for people. */
+export const TEXT_MAX = 300;
+
+/** Throws INVALID_ARGUMENT unless it is a name, an IPv4 address or an IPv6 address in brackets, and a port. */
+export function readAddress(address: string, field: string): string {
+  const port = Number(/^(?:[\w.-]+|\[[\da-f:.]+\]):(\d{1,5})$/i.exec(readText(address, field))?.[1]);
+  return port >= 1 && port <= 65_535 ? address : refuse(`${field} is ${JSON.stringify(address)}: HOST:PORT is needed`);
+}
+
+export function readText(text: string, field: string, max = TEXT_MAX): string {
+  if (text.length > max) refuse(`${field} has ${text.length} characters: the limit is ${max}`);
+  // It is shown in terminals.
+  return /\p{Cc}/u.test(text) ? refuse(`${field} has a control character`) : text;
+}

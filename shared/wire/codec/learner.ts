@@ -2,6 +2,7 @@
 import { assertNever } from '../../base/assert.ts';
 import type { Configuration } from '../../membership/configuration.ts';
 import type { Disks, Remembered } from '../../membership/introduction.ts';
+import type { ClusterMembers } from '../../membership/member-list.ts';
 import type {
   Awaited,
   Ended,
@@ -47,6 +48,7 @@ import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
+import { readMembers, readZone, writeMembers } from './members.ts';
 import { PULSE, readPulse } from './pulse.ts';
 import type { Pulsed } from './pulse.ts';
 
@@ -63,6 +65,8 @@ export interface FollowHello {
   readonly acceptor: number;
   /** The roster that the learner's disk has learned from, if any. */
   readonly roster?: Disks | undefined;
+  /** Absent if the learner has no zone. */
+  readonly zone?: string | undefined;
 }
 
 export type FromLearner = LearnerToAcceptor | TipQuestion | Awaited;
@@ -77,6 +81,7 @@ export interface FollowFrame extends Pulsed {
   readonly messages: readonly ToLearnerOrTip[];
   /** In the last frame of a stream whose configuration is closed. */
   readonly configuration?: Configuration;
+  readonly members?: ClusterMembers;
 }
 
 // ── frames ────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -90,6 +95,7 @@ export function encodeFollowHello(hello: FollowHello): Buffer {
     remembered: remembered === undefined ? undefined : writeRemembered(remembered),
     acceptor,
     roster: writeDisks(hello.roster),
+    zone: hello.zone ?? '',
   };
   return asBuffer(FollowRequest.encode({ hello: wireHello, messages: [] }).finish());
 }
@@ -110,8 +116,9 @@ export function decodeFollowRequest(
   };
 }
 
-export function encodeFollowWelcome(welcome: Welcome): Buffer {
-  const frame = { welcome: writeWelcome(welcome), position: undefined, messages: [] };
+/** A later list of members comes without a welcome. */
+export function encodeFollowWelcome(welcome: Welcome | undefined, members?: ClusterMembers): Buffer {
+  const frame = { welcome: welcome && writeWelcome(welcome), members: members && writeMembers(members), messages: [] };
   return asBuffer(FollowResponse.encode(frame).finish());
 }
 
@@ -156,9 +163,11 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
         welcome,
         messages: more,
         configuration,
+        members,
       } = parse('synod.v1.FollowResponse', (b) => FollowResponse.decode(b), others);
       if (welcome !== undefined) frame.welcome = readWelcome(welcome);
       if (configuration !== undefined) frame.configuration = readConfiguration(configuration);
+      if (members !== undefined) frame.members = readMembers(members);
       for (const message of more) messages.push(readToLearner(message));
     },
   });
@@ -173,6 +182,7 @@ function readHello(hello: wire.FollowHello): FollowHello {
     remembered: hello.remembered === undefined ? undefined : readRemembered(hello.remembered, 'hello.remembered'),
     acceptor: member(hello.acceptor, 'hello.acceptor'),
     roster: readDisks(hello.roster, 'hello.roster'),
+    ...(hello.zone !== '' && { zone: readZone(hello.zone, 'hello.zone') }),
   };
 }
 
@@ -265,7 +275,6 @@ function writeToLearner(m: Exclude<ToLearnerOrTip, Votes>): wire.ToLearner {
             id: m.id,
             tip: writeOrNone(m.tip),
             incomplete: m.isIncomplete,
-            learners: (m.learners ?? []).map(writeRecordedLearner),
           },
         },
       };
@@ -291,7 +300,6 @@ function readToLearner(frame: wire.ToLearner): ToLearnerOrTip {
         id: whole(m.value.id, 'tip.id'),
         tip: readOrNone(m.value.tip, 'tip.tip'),
         ...(m.value.incomplete === true && { isIncomplete: true }),
-        ...(m.value.learners.length > 0 && { learners: m.value.learners.map(readRecordedLearner) }),
       };
     default:
       return assertNever(m);

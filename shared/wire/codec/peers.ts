@@ -150,6 +150,7 @@ function writeHeartbeat(m: Heartbeat): wire.Heartbeat {
     ledCount,
     // The exclusive or of 32-bit numbers is signed in JavaScript, but unsigned on the wire.
     ledDigest: ledDigest >>> 0,
+    preferred: m.isPreferred === true,
   };
 }
 
@@ -161,6 +162,7 @@ function readHeartbeat(m: wire.Heartbeat): Heartbeat {
     ledCount: whole(m.ledCount, 'heartbeat.led_count'),
     // Signed again: otherwise every second digest would differ from the receiver's own and cause a question each time.
     ledDigest: m.ledDigest | 0,
+    ...(m.preferred && { isPreferred: true }),
   };
 }
 

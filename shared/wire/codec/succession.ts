@@ -1,6 +1,8 @@
 /** The messages of ConfigurationService, with which acceptors go from one configuration to the next (R17). */
 import type { Configuration } from '../../membership/configuration.ts';
-import type { Register } from '../../membership/successor.ts';
+import type { ClusterMembers, MemberName } from '../../membership/member-list.ts';
+import { isConfiguration } from '../../membership/successor.ts';
+import type { Register, Successor } from '../../membership/successor.ts';
 import type { Promised, RecordedLearner } from '../../paxos/messages.ts';
 import { shortened } from '../../base/errors.ts';
 import type * as wire from '../gen/synod/v1/configuration_service.ts';
@@ -20,6 +22,7 @@ import {
   writeBallot,
 } from './fields.ts';
 import { readRecordedLearner, writeRecordedLearner } from './learner.ts';
+import { readMemberNames, readMembers, readZone, writeMemberName, writeMembers } from './members.ts';
 
 /** Where one acceptor stands. See `Standing` in configuration_service.proto. */
 export interface Standing {
@@ -36,12 +39,17 @@ export interface Standing {
   readonly trouble: string;
   /** For the journal of a further configuration. */
   readonly lacksSpace: boolean;
+  readonly memberList: number;
+  readonly zone: string;
+  readonly unwanted: readonly MemberName[];
 }
 
 export interface Exchange {
   readonly number: number;
   readonly history: readonly Configuration[];
   readonly reserve: boolean;
+  readonly memberList: number;
+  readonly members?: ClusterMembers | undefined;
 }
 
 export interface Exchanged {
@@ -49,6 +57,7 @@ export interface Exchanged {
   readonly history: readonly Configuration[];
   /** The successor that the answering acceptor has voted for. */
   readonly proposed?: Configuration | undefined;
+  readonly members?: ClusterMembers | undefined;
 }
 
 /** The journal that an answer comes from. */
@@ -91,29 +100,58 @@ export const WANTED_MAX = 256;
 
 export function writeStanding(s: Standing): wire.Standing {
   const { isMember: member, isComplete: complete } = s;
-  return { ...s, member, complete, disk: bytesOf(s.disk, ID_BYTES, 'standing.disk') };
+  return {
+    ...s,
+    member,
+    complete,
+    unwanted: s.unwanted.map(writeMemberName),
+    disk: bytesOf(s.disk, ID_BYTES, 'standing.disk'),
+  };
 }
 
 export function readStanding(standing: wire.Standing | undefined): Standing {
   const { member: isMember, complete: isComplete, ...s } = need(standing, 'standing');
   const [acceptor, disk] = [member(s.acceptor, 'standing.acceptor'), hexOf(s.disk, ID_BYTES, 'standing.disk')];
-  return { ...s, acceptor, disk, isMember, isComplete, trouble: shortened(s.trouble) };
+  const [zone, unwanted] = [readZone(s.zone, 'standing.zone'), readMemberNames(s.unwanted, 'standing.unwanted')];
+  return { ...s, acceptor, disk, isMember, isComplete, zone, unwanted, trouble: shortened(s.trouble) };
 }
 
-export function writeExchanged({ standing, history, proposed }: Exchanged): wire.ExchangeResponse {
+export function writeExchange({ history, members, ...rest }: Exchange): Omit<wire.ExchangeRequest, 'header'> {
+  return { ...rest, history: history.map(writeConfiguration), members: members && writeMembers(members) };
+}
+
+export function readExchange({ number, history, reserve, memberList, members }: wire.ExchangeRequest): Exchange {
+  return { number, history: readHistory(history), reserve, memberList, members: members && readMembers(members) };
+}
+
+export function writeExchanged({ standing, history, proposed, members }: Exchanged): wire.ExchangeResponse {
   return {
     standing: writeStanding(standing),
     history: history.map(writeConfiguration),
     proposed: proposed && writeConfiguration(proposed),
+    members: members && writeMembers(members),
   };
 }
 
-export function readExchanged({ standing, history, proposed }: wire.ExchangeResponse): Exchanged {
+export function readExchanged({ standing, history, proposed, members }: wire.ExchangeResponse): Exchanged {
   return {
     standing: readStanding(standing),
     history: readHistory(history),
     proposed: proposed && readConfiguration(proposed, 'proposed'),
+    members: members && readMembers(members),
   };
+}
+
+/** The fields that hold the value of a decree, in a request and in its answer. */
+type SuccessorFields = Pick<wire.BallotResponse, 'successor' | 'members'>;
+
+export function writeSuccessor(value: Successor | undefined): SuccessorFields {
+  if (value === undefined) return {};
+  return isConfiguration(value) ? { successor: writeConfiguration(value) } : { members: writeMembers(value) };
+}
+
+export function readSuccessor({ successor, members }: SuccessorFields): Successor | undefined {
+  return successor === undefined ? members && readMembers(members) : readConfiguration(successor, 'successor');
 }
 
 export function writeRegister({ disk, promised, vote }: Register & { disk: string }): wire.BallotResponse {
@@ -121,18 +159,18 @@ export function writeRegister({ disk, promised, vote }: Register & { disk: strin
     disk: bytesOf(disk, ID_BYTES, 'disk'),
     promised: writeBallot(promised),
     voted: vote === undefined ? undefined : writeBallot(vote.ballot),
-    successor: vote === undefined ? undefined : writeConfiguration(vote.successor),
+    ...writeSuccessor(vote?.successor),
   };
 }
 
-export function readRegister({ disk, promised, voted, successor }: wire.BallotResponse): Register & { disk: string } {
+export function readRegister({ disk, promised, voted, ...value }: wire.BallotResponse): Register & { disk: string } {
   return {
     disk: hexOf(disk, ID_BYTES, 'disk'),
     promised: readBallot(promised, 'promised'),
     vote:
       voted === undefined
         ? undefined
-        : { ballot: readBallot(voted, 'voted'), successor: readConfiguration(successor, 'successor') },
+        : { ballot: readBallot(voted, 'voted'), successor: need(readSuccessor(value), 'successor') },
   };
 }
 

@@ -6,7 +6,11 @@ import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { compareBallots, formatBallot, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Disks } from '../../../shared/membership/introduction.ts';
-import type { ConfigurationState, Register } from '../../../shared/membership/successor.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
+import { isConfiguration } from '../../../shared/membership/successor.ts';
+import type { ConfigurationState, Decree, Register } from '../../../shared/membership/successor.ts';
+import { writeMembers } from '../../../shared/wire/codec/members.ts';
+import { MemberList } from '../../../shared/wire/gen/synod/v1/members.ts';
 import type { SimDisk } from '../disk.ts';
 import { seatOf, Violation, type Oracle } from '../oracle.ts';
 import { setsOfSetting, type QuorumSets } from '../quorums.ts';
@@ -37,7 +41,13 @@ export class Chain {
   readonly #count: (what: string) => void;
   readonly #chosen: Link[];
   /** By the id of a configuration and a ballot. */
-  readonly #votes = new Map<string, { readonly successor: Link; voters: number }>();
+  readonly #votes = new Map<string, { readonly successor: Link; readonly decree: string; voters: number }>();
+  /** The lists of members that are chosen, encoded, from number 1 on (R18). */
+  readonly #lists: string[] = [];
+  /** The voters for a list, by decree, ballot and list. */
+  readonly #listVotes = new Map<string, number>();
+  /** What each decree has chosen: a list, or the id of a configuration. */
+  readonly #decided = new Map<string, string>();
   /** Disks that have made a journal for a successor, with its number. */
   readonly #reserved = new Set<string>();
 
@@ -53,8 +63,8 @@ export class Chain {
 
   /** Successors of the newest configuration that have a vote. */
   get pending(): Link[] {
-    return [...this.#votes.values()].flatMap(({ successor }) =>
-      successor.number > this.#chosen.length ? successor : [],
+    return [...this.#votes.values()].flatMap(({ successor, decree }) =>
+      successor.number > this.#chosen.length && !this.#decided.has(decree) ? successor : [],
     );
   }
 
@@ -83,6 +93,12 @@ export class Chain {
   believed({ number, id }: Configuration): void {
     if (this.link(number).id !== id)
       throw new Violation(`R17: ${id} is taken for configuration ${number}, which is ${this.link(number).id}`);
+  }
+
+  /** Somebody takes this list of members for chosen. */
+  believedMembers(list: ClusterMembers): void {
+    if (list.number > 0 && this.#lists[list.number - 1] !== textOf(list))
+      throw new Violation(`R18: a list of members is taken for number ${list.number}, and is not chosen as that`);
   }
 
   /** The oracle's name for a member of a chosen configuration; undefined for anybody else. */
@@ -114,9 +130,10 @@ export class Chain {
   }
 
   /** R3: an answer about the successor of the configuration with this id leaves an acceptor. */
-  granted(who: Holder, id: string, { promised, vote }: Register, { state }: SimDisk): void {
-    // It has closed the configuration since.
-    if ((state.history.at(-1)?.id ?? FIRST) !== id) return;
+  granted(who: Holder, decree: Decree, { promised, vote }: Register, { state }: SimDisk): void {
+    // It has heard since what the decree has chosen.
+    if ((state.history.at(-1)?.id ?? FIRST) !== decree.configuration || state.members.number > decree.memberList)
+      return;
     const durable = state.register;
     const isBelow = (stored: Ballot | undefined, told: Ballot | undefined): boolean =>
       told !== undefined && (stored === undefined || compareBallots(stored, told) < 0);
@@ -140,12 +157,13 @@ export class Chain {
 
   /** This is durable on an acceptor's disk. */
   stored(who: Holder, disk: SimDisk): void {
-    const { history, journals, register } = disk.state;
+    const { history, journals, members, register } = disk.state;
+    this.believedMembers(members);
     for (const configuration of history) this.believed(configuration);
     const number = history.at(-1)?.number ?? 1;
     for (const link of this.#chosen.slice(0, number - 1)) link.closed |= bitOf(link, who);
     for (const journal of journals) if (journal.isComplete) this.#complete(this.link(journal.number), who, disk);
-    if (register.vote !== undefined) this.#vote(this.link(number), who, register.vote);
+    if (register.vote !== undefined) this.#vote(this.link(number), members.number, who, register.vote);
   }
 
   /** It has all that was chosen before, or a floor above it. */
@@ -166,17 +184,37 @@ export class Chain {
     }
   }
 
-  #vote(present: Link, who: Holder, { ballot, successor }: NonNullable<Register['vote']>): void {
+  #vote(present: Link, memberList: number, who: Holder, { ballot, successor }: NonNullable<Register['vote']>): void {
     if ((present.complete & bitOf(present, who)) === 0)
       throw new Violation(`R17: acceptor ${who.acceptor} votes on a successor, and is no complete member`);
+    const decree = `${present.id} ${memberList}`;
+    const key = `${decree} ${ballot.round} ${ballot.proposer} ${ballot.incarnation}`;
+    if (!isConfiguration(successor)) return this.#voteForList(present, decree, key, who, successor);
     if (successor.previous !== present.id || successor.number !== present.number + 1)
       throw new Violation(`R17: acceptor ${who.acceptor} votes for the successor of another configuration`);
-    const key = `${present.id} ${ballot.round} ${ballot.proposer} ${ballot.incarnation}`;
-    const vote = this.#votes.get(key) ?? { successor: this.#proposed(successor), voters: 0 };
+    const vote = this.#votes.get(key) ?? { successor: this.#proposed(successor), decree, voters: 0 };
     this.#votes.set(key, vote);
     if (vote.successor.id !== successor.id) throw new Violation(`R2: two successors at ballot ${formatBallot(ballot)}`);
     vote.voters |= bitOf(present, who);
-    if (present.sets.isPhase2(vote.voters)) this.#choose(vote.successor, successor);
+    if (!present.sets.isPhase2(vote.voters)) return;
+    this.#decide(decree, successor.id);
+    this.#choose(vote.successor, successor);
+  }
+
+  #voteForList(present: Link, decree: string, ballot: string, who: Holder, list: ClusterMembers): void {
+    const text = textOf(list);
+    const voters = (this.#listVotes.get(ballot + text) ?? 0) | bitOf(present, who);
+    this.#listVotes.set(ballot + text, voters);
+    if (!present.sets.isPhase2(voters)) return;
+    this.#decide(decree, text);
+    if (list.number > this.#lists.length) this.#count('a list of members is chosen');
+    if ((this.#lists[list.number - 1] ??= text) !== text)
+      throw new Violation(`agreement: two lists of members have the number ${list.number}`);
+  }
+
+  #decide(decree: string, value: string): void {
+    if (this.#decided.getOrInsert(decree, value) !== value)
+      throw new Violation(`agreement: two changes follow configuration and list ${decree}`);
   }
 
   #proposed({ number, id, members, quorum }: Configuration): Link {
@@ -207,6 +245,10 @@ export class Chain {
 export function mayDelete({ history, journals }: ConfigurationState, number: number): boolean {
   const isInherited = journals.some((journal) => journal.number > number && journal.isComplete);
   return isInherited || (history.at(-1)?.number ?? 1) > number + 1;
+}
+
+function textOf(list: ClusterMembers): string {
+  return Buffer.from(MemberList.encode(writeMembers(list)).finish()).toString('base64');
 }
 
 function positionIn(link: Link | undefined, { acceptor, disk }: Holder): number {

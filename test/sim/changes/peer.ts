@@ -52,9 +52,9 @@ export function peerOf(caller: Caller, to: SimAcceptor): Peer {
         async (own) => readExchanged(writeExchanged(await own.peer.exchange(request))),
         !request.reserve,
       ),
-    ballot: (id, ballot, successor) => {
+    ballot: (decree, ballot, successor) => {
       if (successor !== undefined) world.reached('proposes', acceptor);
-      return changing(CALL_MS.ballot, (own) => own.peer.ballot(id, ballot, successor), false, BALLOT_ECHO_CHANCE);
+      return changing(CALL_MS.ballot, (own) => own.peer.ballot(decree, ballot, successor), false, BALLOT_ECHO_CHANCE);
     },
     list: (request) => changing(CALL_MS.handOver, (own) => own.peer.list(request)),
     handOver: (number, logs) => {
@@ -67,7 +67,7 @@ export function peerOf(caller: Caller, to: SimAcceptor): Peer {
 }
 
 /** `isRoutine`: it is made every second in all seeds, and leaves the chance of all other messages as it is. */
-function call<T>(caller: Caller, to: SimAcceptor, ms: number, ask: Ask<T>, isRoutine: boolean): Promise<T> {
+export function call<T>(caller: Caller, to: SimAcceptor, ms: number, ask: Ask<T>, isRoutine: boolean): Promise<T> {
   const { acceptor: from, clock, lives } = caller;
   const send = (a: SimAcceptor, b: SimAcceptor, deliver: () => void): void => {
     if (isRoutine) a.sendAside(b, deliver);
@@ -133,9 +133,9 @@ export function watchAnswers(acceptor: SimAcceptor, own: Configurations): void {
       chain.reserved(request.number, own.disk);
       world.reached('reserves', acceptor);
     });
-  own.peer.ballot = (id, at, successor) =>
-    seen(ballot(id, at, successor), (register) => {
-      chain.granted(own, id, register, disk);
+  own.peer.ballot = (decree, at, successor) =>
+    seen(ballot(decree, at, successor), (register) => {
+      chain.granted(own, decree, register, disk);
       if (successor !== undefined) world.reached('votes', acceptor);
     });
   own.peer.handOver = (number, logs) =>

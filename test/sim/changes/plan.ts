@@ -9,6 +9,8 @@ export interface ChangesSetup {
   readonly spares: number;
   /** `replace.after`, milliseconds; undefined: never. */
   readonly replaceAfterMs: number | undefined;
+  /** Acceptors choose lists of members, and trim by those. Otherwise they keep to their settings, as they do until the first is chosen. */
+  readonly hasList?: boolean;
 }
 
 /** An acceptor makes a journal for a successor, votes for one, asks for such a vote, asks for logs, or hands some over. */
@@ -61,6 +63,22 @@ const ACCEPTORS_MAX = 7;
 /** One seed in six. The first twenty and the pinned ones are not among them. */
 export function hasChanges(seed: number): boolean {
   return seed > 20 && seed % 6 === 4;
+}
+
+/** In half of the seeds with changes, operators also change the list of members, mostly just as the configuration changes. */
+export function withListChanges(seed: number, prng: Prng, plan: { setup: Setup; parts: Part[] }): typeof plan {
+  const { setup, parts } = plan;
+  if (![10, 22, 28].includes(seed % 36) || setup.changes === undefined) return plan;
+  const races = parts
+    .filter(({ kind }) => kind === 'change')
+    .flatMap(({ at }) =>
+      [0, 1].map((): Part => ({
+        at: at + prng.next() * 20 * (setup.delayMs + setup.syncMs),
+        kind: 'prefer-zone',
+        zone: hex(prng, 4),
+      })),
+    );
+  return { setup: { ...setup, changes: { ...setup.changes, hasList: true } }, parts: [...parts, ...races] };
 }
 
 /** Half of the seeds with changes lose whole machines. They have enough learners to survive that. */

@@ -12,6 +12,17 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
     replace: 'return 2;',
   },
   {
+    name: 'acceptors trim what only one zone holds',
+    find: '[counted[rule.count - 1], ...byZone]',
+    replace: '[counted[rule.count - 1]]',
+  },
+  {
+    name: 'an acceptor votes on the next change whatever list of members it has',
+    find: 'known !== decree.memberList || known < (present.memberList ?? 0)',
+    replace: 'false as boolean',
+    also: { find: 'successor !== undefined && !follows(successor, present, known)', replace: 'false as boolean' },
+  },
+  {
     name: 'change 1: a member that is not complete hands over what it has closed',
     find: 'each <= stored && this.#journals.isComplete(each)',
     replace: 'each <= stored && (each < number || this.#journals.isComplete(each))',
@@ -53,9 +64,9 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   },
   {
     name: 'change 11: a vote for the successor of another configuration',
-    find: 'present?.id !== id || (successor?.previous ?? id) !== id',
+    find: 'present?.id !== decree.configuration',
     replace: 'present === undefined',
-    also: { find: '(successor?.number ?? present.number + 1) !== present.number + 1', replace: 'false as boolean' },
+    also: { find: 'successor !== undefined && !follows(successor, present, known)', replace: 'false as boolean' },
   },
   {
     name: 'change 12: a successor is proposed although its members do not answer',
@@ -79,7 +90,7 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   },
   {
     name: 'change: phase 1 on the successor ignores the votes that it finds',
-    find: 'highestVote(await this.#ask(present, ballot)) ?? wanted',
-    replace: '(await this.#ask(present, ballot), wanted)',
+    find: 'highestVote(await this.#ask(basis, ballot)) ?? wanted',
+    replace: '(await this.#ask(basis, ballot), wanted)',
   },
 ];

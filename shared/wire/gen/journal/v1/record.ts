@@ -186,7 +186,7 @@ export interface RememberedAcceptor {
   position?: number | undefined;
 }
 
-/** What an acceptor stores about configurations (R17), once a change has been proposed. */
+/** What an acceptor stores about configurations (R17) and the list of members (R18). */
 export interface ConfigurationRecord {
   /** Encoded synod.v1.Configuration messages, the newest last. Empty before the first change. */
   history: Uint8Array[];
@@ -197,8 +197,11 @@ export interface ConfigurationRecord {
   voted?:
     | Ballot
     | undefined;
-  /** An encoded synod.v1.Configuration: the value of the vote. */
+  /** The value of the vote: an encoded synod.v1.Configuration, or else an encoded synod.v1.MemberList. */
   successor: Uint8Array;
+  nextMembers: Uint8Array;
+  /** An encoded synod.v1.MemberList: the newest that is known to be chosen. Empty before the first. */
+  members: Uint8Array;
 }
 
 export interface JournalRecord {
@@ -1407,7 +1410,15 @@ export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
 };
 
 function createBaseConfigurationRecord(): ConfigurationRecord {
-  return { history: [], journals: [], promised: undefined, voted: undefined, successor: new Uint8Array(0) };
+  return {
+    history: [],
+    journals: [],
+    promised: undefined,
+    voted: undefined,
+    successor: new Uint8Array(0),
+    nextMembers: new Uint8Array(0),
+    members: new Uint8Array(0),
+  };
 }
 
 export const ConfigurationRecord: MessageFns<ConfigurationRecord> = {
@@ -1426,6 +1437,12 @@ export const ConfigurationRecord: MessageFns<ConfigurationRecord> = {
     }
     if (message.successor.length !== 0) {
       writer.uint32(42).bytes(message.successor);
+    }
+    if (message.nextMembers.length !== 0) {
+      writer.uint32(58).bytes(message.nextMembers);
+    }
+    if (message.members.length !== 0) {
+      writer.uint32(50).bytes(message.members);
     }
     return writer;
   },
@@ -1481,6 +1498,22 @@ export const ConfigurationRecord: MessageFns<ConfigurationRecord> = {
             }
 
             message.successor = reader.bytes();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.nextMembers = reader.bytes();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.members = reader.bytes();
             continue;
           }
         }

@@ -8,6 +8,7 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Ballot, Header, LogState, Remembered } from "./common.ts";
 import { Configuration } from "./configuration.ts";
+import { MemberList } from "./members.ts";
 
 export const protobufPackage = "synod.v1";
 
@@ -278,6 +279,8 @@ export interface SessionRequest {
    */
   hello: Header | undefined;
   messages: ToAcceptor[];
+  /** Only in the first frame: the proposer's setting `zone`. Empty: none. */
+  zone: string;
   /**
    * Any number above 0, about once a second. The acceptor sends it back, so that the sender can tell people the time of a round trip.
    * Only a learner's readiness depends on pulses, and they may be left out.
@@ -303,6 +306,10 @@ export interface SessionResponse {
   /** Only in the last frame: the stream's configuration is closed, and this is the newest one (R17). */
   configuration?:
     | Configuration
+    | undefined;
+  /** The newest list of members that is chosen (R18): with the welcome, and after each change. */
+  members?:
+    | MemberList
     | undefined;
   /**
    * Only on a stream that has brought a pulse: that pulse, or 0 while no further one comes. So a cut in one direction can be told from
@@ -358,6 +365,8 @@ export interface FollowHello {
   acceptor: number;
   /** The roster that the learner's disk has learned from. An acceptor with another one refuses the stream (R5). Empty: none yet. */
   roster: RosterMember[];
+  /** The learner's setting `zone`. Empty: none. */
+  zone: string;
 }
 
 export interface FollowRequest {
@@ -435,6 +444,10 @@ export interface FollowResponse {
   configuration?:
     | Configuration
     | undefined;
+  /** As SessionResponse.members. A learner sends `Held` only to an acceptor that has shown a list as new as its own. */
+  members?:
+    | MemberList
+    | undefined;
   /** As SessionResponse.pulse. */
   pulse?: number | undefined;
 }
@@ -501,14 +514,10 @@ export interface Tip {
     | number
     | undefined;
   /** Only for the id 0, which learners use for probes: the acceptor has not inherited all logs yet, so it has not named them all. */
-  incomplete?:
-    | boolean
-    | undefined;
-  /** Only for the id 0: the learners that may hold trimmed values (R10). */
-  learners: RecordedLearner[];
+  incomplete?: boolean | undefined;
 }
 
-/** A learner that an acceptor has durably recorded, with its latest disk. It stays until that disk is forgotten. */
+/** A learner that an acceptor has durably recorded, with its latest disk. It counts only while it is on the list of members. */
 export interface RecordedLearner {
   learner: number;
   /** 16 bytes. */
@@ -593,7 +602,7 @@ export interface JournalStatus {
   refusedLogs: string[];
   /** How many learners must hold a slot before this acceptor trims it. */
   holders: number;
-  /** The number of learners on record, connected or not. */
+  /** The number of learners on the list of members, connected or not. */
   learners: number;
   /**
    * How many connected learners hold all trimmed slots of a log, for the log where they are fewest. Absent while the acceptor
@@ -1810,7 +1819,7 @@ export const Alive: MessageFns<Alive> = {
 };
 
 function createBaseSessionRequest(): SessionRequest {
-  return { hello: undefined, messages: [], pulse: undefined };
+  return { hello: undefined, messages: [], zone: "", pulse: undefined };
 }
 
 export const SessionRequest: MessageFns<SessionRequest> = {
@@ -1820,6 +1829,9 @@ export const SessionRequest: MessageFns<SessionRequest> = {
     }
     for (const v of message.messages) {
       ToAcceptor.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.zone !== "") {
+      writer.uint32(26).string(message.zone);
     }
     if (message.pulse !== undefined) {
       writer.uint32(120).uint64(message.pulse);
@@ -1854,6 +1866,14 @@ export const SessionRequest: MessageFns<SessionRequest> = {
             }
 
             message.messages.push(ToAcceptor.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.zone = reader.string();
             continue;
           }
           case 15: {
@@ -1981,7 +2001,7 @@ export const ToAcceptor: MessageFns<ToAcceptor> = {
 };
 
 function createBaseSessionResponse(): SessionResponse {
-  return { welcome: undefined, messages: [], configuration: undefined, pulse: undefined };
+  return { welcome: undefined, messages: [], configuration: undefined, members: undefined, pulse: undefined };
 }
 
 export const SessionResponse: MessageFns<SessionResponse> = {
@@ -1994,6 +2014,9 @@ export const SessionResponse: MessageFns<SessionResponse> = {
     }
     if (message.configuration !== undefined) {
       Configuration.encode(message.configuration, writer.uint32(26).fork()).join();
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(34).fork()).join();
     }
     if (message.pulse !== undefined) {
       writer.uint32(120).uint64(message.pulse);
@@ -2036,6 +2059,14 @@ export const SessionResponse: MessageFns<SessionResponse> = {
             }
 
             message.configuration = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
           case 15: {
@@ -2249,6 +2280,7 @@ function createBaseFollowHello(): FollowHello {
     remembered: undefined,
     acceptor: 0,
     roster: [],
+    zone: "",
   };
 }
 
@@ -2271,6 +2303,9 @@ export const FollowHello: MessageFns<FollowHello> = {
     }
     for (const v of message.roster) {
       RosterMember.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.zone !== "") {
+      writer.uint32(66).string(message.zone);
     }
     return writer;
   },
@@ -2334,6 +2369,14 @@ export const FollowHello: MessageFns<FollowHello> = {
             }
 
             message.roster.push(RosterMember.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.zone = reader.string();
             continue;
           }
         }
@@ -2839,7 +2882,14 @@ export const TipQuestion: MessageFns<TipQuestion> = {
 };
 
 function createBaseFollowResponse(): FollowResponse {
-  return { welcome: undefined, position: undefined, messages: [], configuration: undefined, pulse: undefined };
+  return {
+    welcome: undefined,
+    position: undefined,
+    messages: [],
+    configuration: undefined,
+    members: undefined,
+    pulse: undefined,
+  };
 }
 
 export const FollowResponse: MessageFns<FollowResponse> = {
@@ -2855,6 +2905,9 @@ export const FollowResponse: MessageFns<FollowResponse> = {
     }
     if (message.configuration !== undefined) {
       Configuration.encode(message.configuration, writer.uint32(34).fork()).join();
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(50).fork()).join();
     }
     if (message.pulse !== undefined) {
       writer.uint32(120).uint64(message.pulse);
@@ -2905,6 +2958,14 @@ export const FollowResponse: MessageFns<FollowResponse> = {
             }
 
             message.configuration = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
           case 15: {
@@ -3324,7 +3385,7 @@ export const Fetched: MessageFns<Fetched> = {
 };
 
 function createBaseTip(): Tip {
-  return { log: "", id: 0, tip: undefined, incomplete: undefined, learners: [] };
+  return { log: "", id: 0, tip: undefined, incomplete: undefined };
 }
 
 export const Tip: MessageFns<Tip> = {
@@ -3340,9 +3401,6 @@ export const Tip: MessageFns<Tip> = {
     }
     if (message.incomplete !== undefined) {
       writer.uint32(32).bool(message.incomplete);
-    }
-    for (const v of message.learners) {
-      RecordedLearner.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -3390,14 +3448,6 @@ export const Tip: MessageFns<Tip> = {
             }
 
             message.incomplete = reader.bool();
-            continue;
-          }
-          case 5: {
-            if (tag !== 42) {
-              break;
-            }
-
-            message.learners.push(RecordedLearner.decode(reader, reader.uint32()));
             continue;
           }
         }

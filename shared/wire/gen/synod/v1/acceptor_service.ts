@@ -24,6 +24,7 @@ import {
   WouldPromise,
 } from "./acceptor.ts";
 import { Activity, Header, Link, Process, Queue, Remembered } from "./common.ts";
+import { MemberList, Needed, ZoneStatus } from "./members.ts";
 
 export const protobufPackage = "synod.v1";
 
@@ -99,35 +100,41 @@ export interface IntroduceResponse {
   remembered: Remembered | undefined;
 }
 
+/** As ForgetLearnerRequest. */
 export interface ForgetRequest {
-  header:
-    | Header
-    | undefined;
-  /** 16 bytes. */
+  header: Header | undefined;
   learnerDisk: Uint8Array;
-  /** Forget the disk even if too few disks then hold values below a floor. */
   force: boolean;
-}
-
-export interface ForgetResponse {
-  /** False: the acceptor never counted this disk, and stores nothing. True also if it was forgotten before. */
-  known: boolean;
-  /** For people: what only the forgotten disk held, one line per log. Empty if nothing is lost. */
-  lost: string[];
-}
-
-export interface ExcuseRequest {
-  header:
-    | Header
-    | undefined;
-  /** 16 bytes. Alternatively, the learner's number. */
-  learnerDisk: Uint8Array;
   learner: number;
 }
 
-export interface ExcuseResponse {
-  /** The disk that the acceptor had on record for that learner. Empty: it did not wait for it. */
+/** As ForgetLearnerResponse. */
+export interface ForgetResponse {
+  lost: string[];
   learnerDisk: Uint8Array;
+  acceptors: number[];
+  missing: number[];
+  freed: number[];
+  keptBecause: string;
+}
+
+export interface ExcuseRequest {
+  header: Header | undefined;
+  learners: number[];
+  /** The list without them. */
+  after: MemberList | undefined;
+  needed: Needed;
+}
+
+export interface ExcuseResponse {
+  /** It waited for one of these learners. */
+  freed: boolean;
+  /** False while it takes no part or copies logs: it then does not know what learners hold. */
+  canJudge: boolean;
+  /** For people: why the learners must stay. Empty: they may leave. */
+  objection: string;
+  /** For people: what only they may hold, one line per log. */
+  lost: string[];
 }
 
 export interface AcceptorServiceStatusRequest {
@@ -155,6 +162,11 @@ export interface AcceptorServiceStatusResponse {
     | undefined;
   /** The reason for programs, such as `empty-disk`, `lost-disk` or `disk-stalled`; absent while it speaks. */
   refusal?: string | undefined;
+  members:
+    | MemberList
+    | undefined;
+  /** All zones of that list. Empty while this acceptor takes no part, or copies logs. */
+  zones: ZoneStatus[];
 }
 
 export interface AcceptorServiceLogsRequest {
@@ -825,7 +837,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
 };
 
 function createBaseForgetRequest(): ForgetRequest {
-  return { header: undefined, learnerDisk: new Uint8Array(0), force: false };
+  return { header: undefined, learnerDisk: new Uint8Array(0), force: false, learner: 0 };
 }
 
 export const ForgetRequest: MessageFns<ForgetRequest> = {
@@ -838,6 +850,9 @@ export const ForgetRequest: MessageFns<ForgetRequest> = {
     }
     if (message.force !== false) {
       writer.uint32(24).bool(message.force);
+    }
+    if (message.learner !== 0) {
+      writer.uint32(32).uint32(message.learner);
     }
     return writer;
   },
@@ -879,6 +894,14 @@ export const ForgetRequest: MessageFns<ForgetRequest> = {
             message.force = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.learner = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -893,16 +916,40 @@ export const ForgetRequest: MessageFns<ForgetRequest> = {
 };
 
 function createBaseForgetResponse(): ForgetResponse {
-  return { known: false, lost: [] };
+  return { lost: [], learnerDisk: new Uint8Array(0), acceptors: [], missing: [], freed: [], keptBecause: "" };
 }
 
 export const ForgetResponse: MessageFns<ForgetResponse> = {
   encode(message: ForgetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.known !== false) {
-      writer.uint32(8).bool(message.known);
-    }
     for (const v of message.lost) {
       writer.uint32(18).string(v!);
+    }
+    if (message.learnerDisk.length !== 0) {
+      writer.uint32(26).bytes(message.learnerDisk);
+    }
+    if (message.acceptors.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.acceptors) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.missing.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.missing) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.freed.length !== 0) {
+      writer.uint32(50).fork();
+      for (const v of message.freed) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.keptBecause !== "") {
+      writer.uint32(58).string(message.keptBecause);
     }
     return writer;
   },
@@ -920,20 +967,82 @@ export const ForgetResponse: MessageFns<ForgetResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 8) {
-              break;
-            }
-
-            message.known = reader.bool();
-            continue;
-          }
           case 2: {
             if (tag !== 18) {
               break;
             }
 
             message.lost.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.learnerDisk = reader.bytes();
+            continue;
+          }
+          case 4: {
+            if (tag === 32) {
+              message.acceptors.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 34) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.acceptors.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 5: {
+            if (tag === 40) {
+              message.missing.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.missing.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 6: {
+            if (tag === 48) {
+              message.freed.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 50) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.freed.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.keptBecause = reader.string();
             continue;
           }
         }
@@ -950,7 +1059,7 @@ export const ForgetResponse: MessageFns<ForgetResponse> = {
 };
 
 function createBaseExcuseRequest(): ExcuseRequest {
-  return { header: undefined, learnerDisk: new Uint8Array(0), learner: 0 };
+  return { header: undefined, learners: [], after: undefined, needed: 0 };
 }
 
 export const ExcuseRequest: MessageFns<ExcuseRequest> = {
@@ -958,11 +1067,18 @@ export const ExcuseRequest: MessageFns<ExcuseRequest> = {
     if (message.header !== undefined) {
       Header.encode(message.header, writer.uint32(10).fork()).join();
     }
-    if (message.learnerDisk.length !== 0) {
-      writer.uint32(18).bytes(message.learnerDisk);
+    if (message.learners.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.learners) {
+        writer.uint32(v);
+      }
+      writer.join();
     }
-    if (message.learner !== 0) {
-      writer.uint32(24).uint32(message.learner);
+    if (message.after !== undefined) {
+      MemberList.encode(message.after, writer.uint32(42).fork()).join();
+    }
+    if (message.needed !== 0) {
+      writer.uint32(48).int32(message.needed);
     }
     return writer;
   },
@@ -988,20 +1104,38 @@ export const ExcuseRequest: MessageFns<ExcuseRequest> = {
             message.header = Header.decode(reader, reader.uint32());
             continue;
           }
-          case 2: {
-            if (tag !== 18) {
+          case 4: {
+            if (tag === 32) {
+              message.learners.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 34) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.learners.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 5: {
+            if (tag !== 42) {
               break;
             }
 
-            message.learnerDisk = reader.bytes();
+            message.after = MemberList.decode(reader, reader.uint32());
             continue;
           }
-          case 3: {
-            if (tag !== 24) {
+          case 6: {
+            if (tag !== 48) {
               break;
             }
 
-            message.learner = reader.uint32();
+            message.needed = reader.int32() as any;
             continue;
           }
         }
@@ -1018,13 +1152,22 @@ export const ExcuseRequest: MessageFns<ExcuseRequest> = {
 };
 
 function createBaseExcuseResponse(): ExcuseResponse {
-  return { learnerDisk: new Uint8Array(0) };
+  return { freed: false, canJudge: false, objection: "", lost: [] };
 }
 
 export const ExcuseResponse: MessageFns<ExcuseResponse> = {
   encode(message: ExcuseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.learnerDisk.length !== 0) {
-      writer.uint32(10).bytes(message.learnerDisk);
+    if (message.freed !== false) {
+      writer.uint32(16).bool(message.freed);
+    }
+    if (message.canJudge !== false) {
+      writer.uint32(24).bool(message.canJudge);
+    }
+    if (message.objection !== "") {
+      writer.uint32(34).string(message.objection);
+    }
+    for (const v of message.lost) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -1042,12 +1185,36 @@ export const ExcuseResponse: MessageFns<ExcuseResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
+          case 2: {
+            if (tag !== 16) {
               break;
             }
 
-            message.learnerDisk = reader.bytes();
+            message.freed = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.canJudge = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.objection = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.lost.push(reader.string());
             continue;
           }
         }
@@ -1122,6 +1289,8 @@ function createBaseAcceptorServiceStatusResponse(): AcceptorServiceStatusRespons
     header: undefined,
     activity: undefined,
     refusal: undefined,
+    members: undefined,
+    zones: [],
   };
 }
 
@@ -1159,6 +1328,12 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
     }
     if (message.refusal !== undefined) {
       writer.uint32(98).string(message.refusal);
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(106).fork()).join();
+    }
+    for (const v of message.zones) {
+      ZoneStatus.encode(v!, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -1262,6 +1437,22 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
             }
 
             message.refusal = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.zones.push(ZoneStatus.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1529,7 +1720,7 @@ export const AcceptorServiceService = {
     responseSerialize: (value: IntroduceResponse): Buffer => Buffer.from(IntroduceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): IntroduceResponse => IntroduceResponse.decode(value),
   },
-  /** Stops counting a learner's disk as a holder of values. */
+  /** For LearnerService.ForgetLearner: has a learner taken off the list of members. */
   forget: {
     path: "/synod.v1.AcceptorService/Forget" as const,
     requestStream: false as const,
@@ -1540,8 +1731,8 @@ export const AcceptorServiceService = {
     responseDeserialize: (value: Buffer): ForgetResponse => ForgetResponse.decode(value),
   },
   /**
-   * An acceptor that waits for its learners after a restart no longer waits for this one (R5). It needs no quorum,
-   * and holds for this start.
+   * Before learners leave the list, every acceptor is asked whether the others hold what it has trimmed. One that waits for
+   * these learners after a restart no longer does (R5). That needs no quorum, and holds for this start.
    */
   excuse: {
     path: "/synod.v1.AcceptorService/Excuse" as const,
@@ -1593,11 +1784,11 @@ export interface AcceptorServiceServer extends UntypedServiceImplementation {
   initialise: handleUnaryCall<InitialiseRequest, InitialiseResponse>;
   /** Acceptors introduce themselves to one another. Always answered. */
   introduce: handleUnaryCall<IntroduceRequest, IntroduceResponse>;
-  /** Stops counting a learner's disk as a holder of values. */
+  /** For LearnerService.ForgetLearner: has a learner taken off the list of members. */
   forget: handleUnaryCall<ForgetRequest, ForgetResponse>;
   /**
-   * An acceptor that waits for its learners after a restart no longer waits for this one (R5). It needs no quorum,
-   * and holds for this start.
+   * Before learners leave the list, every acceptor is asked whether the others hold what it has trimmed. One that waits for
+   * these learners after a restart no longer does (R5). That needs no quorum, and holds for this start.
    */
   excuse: handleUnaryCall<ExcuseRequest, ExcuseResponse>;
   /** The state of the process and its journal. */

@@ -222,10 +222,6 @@ export interface Link {
     | undefined;
   /** Bytes waiting to be written to it. */
   queuedBytes: number;
-  /** Of a learner at an acceptor: why its disk does not count as a holder of trimmed values. Absent: it counts. */
-  doubt?:
-    | string
-    | undefined;
   /** The last round trip, in microseconds. Absent: none was measured. Where it is present, a message is due about every second. */
   roundTripUs?:
     | number
@@ -954,7 +950,6 @@ function createBaseLink(): Link {
     connected: false,
     heardMsAgo: undefined,
     queuedBytes: 0,
-    doubt: undefined,
     roundTripUs: undefined,
     intervalMs: undefined,
   };
@@ -979,9 +974,6 @@ export const Link: MessageFns<Link> = {
     }
     if (message.queuedBytes !== 0) {
       writer.uint32(48).uint64(message.queuedBytes);
-    }
-    if (message.doubt !== undefined) {
-      writer.uint32(58).string(message.doubt);
     }
     if (message.roundTripUs !== undefined) {
       writer.uint32(64).uint64(message.roundTripUs);
@@ -1051,14 +1043,6 @@ export const Link: MessageFns<Link> = {
             }
 
             message.queuedBytes = longToNumber(reader.uint64());
-            continue;
-          }
-          case 7: {
-            if (tag !== 58) {
-              break;
-            }
-
-            message.doubt = reader.string();
             continue;
           }
           case 8: {

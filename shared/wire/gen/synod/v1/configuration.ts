@@ -36,6 +36,8 @@ export interface Configuration {
   change: string;
   /** When it was proposed, in milliseconds since 1970. 0 in the first. */
   atMs: number;
+  /** The number of the list of members when it was chosen. An acceptor with an older list does not vote on a further change (R18). */
+  memberList: number;
 }
 
 export interface ConfigurationMember {
@@ -59,6 +61,7 @@ function createBaseConfiguration(): Configuration {
     by: "",
     change: "",
     atMs: 0,
+    memberList: 0,
   };
 }
 
@@ -90,6 +93,9 @@ export const Configuration: MessageFns<Configuration> = {
     }
     if (message.atMs !== 0) {
       writer.uint32(72).uint64(message.atMs);
+    }
+    if (message.memberList !== 0) {
+      writer.uint32(80).uint64(message.memberList);
     }
     return writer;
   },
@@ -177,6 +183,14 @@ export const Configuration: MessageFns<Configuration> = {
             }
 
             message.atMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.memberList = longToNumber(reader.uint64());
             continue;
           }
         }

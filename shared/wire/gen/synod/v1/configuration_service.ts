@@ -10,6 +10,7 @@ import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-j
 import { Promised, RecordedLearner } from "./acceptor.ts";
 import { Ballot, Header } from "./common.ts";
 import { Configuration } from "./configuration.ts";
+import { ListedMember, MemberList, MemberName, Needed } from "./members.ts";
 
 export const protobufPackage = "synod.v1";
 
@@ -37,6 +38,12 @@ export interface Standing {
   trouble: string;
   /** Its disk has less free space than the first segment of another journal takes. */
   lacksSpace: boolean;
+  /** The number of the newest list of members that it knows. */
+  memberList: number;
+  /** Its setting `zone`; empty for none. */
+  zone: string;
+  /** The listed members that its settings no longer name, and that are not connected to it. */
+  unwanted: MemberName[];
 }
 
 export interface GetRequest {
@@ -54,6 +61,7 @@ export interface GetResponse {
   others: Standing[];
   /** A successor that has this acceptor's vote, and is not known to be chosen. */
   proposed?: Configuration | undefined;
+  members: MemberList | undefined;
 }
 
 export interface PlanRequest {
@@ -107,6 +115,34 @@ export interface ChangeResponse {
   chosen: Configuration | undefined;
 }
 
+export interface ChangeMembersRequest {
+  header:
+    | Header
+    | undefined;
+  /** Proposers and learners, each with its address. One takes the place of the member with its role and id, if there is one. */
+  add: ListedMember[];
+  /** Proposers and learners. They are refused from then on, even if the settings of acceptors name them. */
+  remove: MemberName[];
+  /** Absent: it stays. Empty: no zone is preferred. */
+  leaderZone?:
+    | string
+    | undefined;
+  /** What the learners that stay must hold. Otherwise the call fails with FAILED_PRECONDITION. */
+  needed: Needed;
+}
+
+export interface ChangeMembersResponse {
+  members:
+    | MemberList
+    | undefined;
+  /** For people: what only the removed learners may have held, one line per log. */
+  lost: string[];
+  /** The acceptors that waited for one of those learners after a restart, and no longer do. */
+  freed: number[];
+  /** For people: why the list has not changed, although acceptors were freed. Empty: it has. */
+  keptBecause: string;
+}
+
 export interface ExchangeRequest {
   header:
     | Header
@@ -117,6 +153,9 @@ export interface ExchangeRequest {
   history: Configuration[];
   /** Also make the journal for the next configuration, so that it is there when it is needed. */
   reserve: boolean;
+  /** The number of the newest list of members that the caller knows, and that list unless the receiver is known to have it. */
+  memberList: number;
+  members?: MemberList | undefined;
 }
 
 export interface ExchangeResponse {
@@ -126,7 +165,11 @@ export interface ExchangeResponse {
   /** Empty unless it goes further than the caller's. */
   history: Configuration[];
   /** The successor that this acceptor has voted for. It need not be chosen. */
-  proposed?: Configuration | undefined;
+  proposed?:
+    | Configuration
+    | undefined;
+  /** Absent unless it is newer than the caller's. */
+  members?: MemberList | undefined;
 }
 
 export interface BallotRequest {
@@ -139,8 +182,13 @@ export interface BallotRequest {
   ballot:
     | Ballot
     | undefined;
-  /** Absent: phase 1. Otherwise phase 2, for this value. */
+  /** Phase 2 has one of these two values, and phase 1 has none. */
   successor?: Configuration | undefined;
+  members?:
+    | MemberList
+    | undefined;
+  /** The number of the present list of members. With the configuration, it names the decree. */
+  memberList: number;
 }
 
 /** The acceptor's promise and vote after the request, which are durable. The request was granted if `promised` is its ballot. */
@@ -148,8 +196,12 @@ export interface BallotResponse {
   /** 16 bytes. */
   disk: Uint8Array;
   promised: Ballot | undefined;
-  voted?: Ballot | undefined;
+  voted?:
+    | Ballot
+    | undefined;
+  /** The value of that vote is one of these two. */
   successor?: Configuration | undefined;
+  members?: MemberList | undefined;
 }
 
 /** The journal that an answer comes from. */
@@ -220,6 +272,9 @@ function createBaseStanding(): Standing {
     holdsPrevious: false,
     trouble: "",
     lacksSpace: false,
+    memberList: 0,
+    zone: "",
+    unwanted: [],
   };
 }
 
@@ -257,6 +312,15 @@ export const Standing: MessageFns<Standing> = {
     }
     if (message.lacksSpace !== false) {
       writer.uint32(88).bool(message.lacksSpace);
+    }
+    if (message.memberList !== 0) {
+      writer.uint32(96).uint64(message.memberList);
+    }
+    if (message.zone !== "") {
+      writer.uint32(106).string(message.zone);
+    }
+    for (const v of message.unwanted) {
+      MemberName.encode(v!, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -362,6 +426,30 @@ export const Standing: MessageFns<Standing> = {
             message.lacksSpace = reader.bool();
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.memberList = longToNumber(reader.uint64());
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.zone = reader.string();
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.unwanted.push(MemberName.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -422,7 +510,7 @@ export const GetRequest: MessageFns<GetRequest> = {
 };
 
 function createBaseGetResponse(): GetResponse {
-  return { history: [], standing: undefined, others: [], proposed: undefined };
+  return { history: [], standing: undefined, others: [], proposed: undefined, members: undefined };
 }
 
 export const GetResponse: MessageFns<GetResponse> = {
@@ -438,6 +526,9 @@ export const GetResponse: MessageFns<GetResponse> = {
     }
     if (message.proposed !== undefined) {
       Configuration.encode(message.proposed, writer.uint32(34).fork()).join();
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -485,6 +576,14 @@ export const GetResponse: MessageFns<GetResponse> = {
             }
 
             message.proposed = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -918,8 +1017,191 @@ export const ChangeResponse: MessageFns<ChangeResponse> = {
   },
 };
 
+function createBaseChangeMembersRequest(): ChangeMembersRequest {
+  return { header: undefined, add: [], remove: [], leaderZone: undefined, needed: 0 };
+}
+
+export const ChangeMembersRequest: MessageFns<ChangeMembersRequest> = {
+  encode(message: ChangeMembersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.add) {
+      ListedMember.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.remove) {
+      MemberName.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.leaderZone !== undefined) {
+      writer.uint32(34).string(message.leaderZone);
+    }
+    if (message.needed !== 0) {
+      writer.uint32(40).int32(message.needed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeMembersRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeMembersRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.add.push(ListedMember.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.remove.push(MemberName.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.leaderZone = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.needed = reader.int32() as any;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeMembersResponse(): ChangeMembersResponse {
+  return { members: undefined, lost: [], freed: [], keptBecause: "" };
+}
+
+export const ChangeMembersResponse: MessageFns<ChangeMembersResponse> = {
+  encode(message: ChangeMembersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.lost) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.freed.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.freed) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.keptBecause !== "") {
+      writer.uint32(34).string(message.keptBecause);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeMembersResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeMembersResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.lost.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.freed.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.freed.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.keptBecause = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseExchangeRequest(): ExchangeRequest {
-  return { header: undefined, number: 0, history: [], reserve: false };
+  return { header: undefined, number: 0, history: [], reserve: false, memberList: 0, members: undefined };
 }
 
 export const ExchangeRequest: MessageFns<ExchangeRequest> = {
@@ -935,6 +1217,12 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
     }
     if (message.reserve !== false) {
       writer.uint32(32).bool(message.reserve);
+    }
+    if (message.memberList !== 0) {
+      writer.uint32(40).uint64(message.memberList);
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -984,6 +1272,22 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
             message.reserve = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.memberList = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -998,7 +1302,7 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
 };
 
 function createBaseExchangeResponse(): ExchangeResponse {
-  return { standing: undefined, history: [], proposed: undefined };
+  return { standing: undefined, history: [], proposed: undefined, members: undefined };
 }
 
 export const ExchangeResponse: MessageFns<ExchangeResponse> = {
@@ -1011,6 +1315,9 @@ export const ExchangeResponse: MessageFns<ExchangeResponse> = {
     }
     if (message.proposed !== undefined) {
       Configuration.encode(message.proposed, writer.uint32(26).fork()).join();
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1052,6 +1359,14 @@ export const ExchangeResponse: MessageFns<ExchangeResponse> = {
             message.proposed = Configuration.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1066,7 +1381,14 @@ export const ExchangeResponse: MessageFns<ExchangeResponse> = {
 };
 
 function createBaseBallotRequest(): BallotRequest {
-  return { header: undefined, configuration: new Uint8Array(0), ballot: undefined, successor: undefined };
+  return {
+    header: undefined,
+    configuration: new Uint8Array(0),
+    ballot: undefined,
+    successor: undefined,
+    members: undefined,
+    memberList: 0,
+  };
 }
 
 export const BallotRequest: MessageFns<BallotRequest> = {
@@ -1082,6 +1404,12 @@ export const BallotRequest: MessageFns<BallotRequest> = {
     }
     if (message.successor !== undefined) {
       Configuration.encode(message.successor, writer.uint32(34).fork()).join();
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(50).fork()).join();
+    }
+    if (message.memberList !== 0) {
+      writer.uint32(40).uint64(message.memberList);
     }
     return writer;
   },
@@ -1131,6 +1459,22 @@ export const BallotRequest: MessageFns<BallotRequest> = {
             message.successor = Configuration.decode(reader, reader.uint32());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.memberList = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1145,7 +1489,7 @@ export const BallotRequest: MessageFns<BallotRequest> = {
 };
 
 function createBaseBallotResponse(): BallotResponse {
-  return { disk: new Uint8Array(0), promised: undefined, voted: undefined, successor: undefined };
+  return { disk: new Uint8Array(0), promised: undefined, voted: undefined, successor: undefined, members: undefined };
 }
 
 export const BallotResponse: MessageFns<BallotResponse> = {
@@ -1161,6 +1505,9 @@ export const BallotResponse: MessageFns<BallotResponse> = {
     }
     if (message.successor !== undefined) {
       Configuration.encode(message.successor, writer.uint32(34).fork()).join();
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1208,6 +1555,14 @@ export const BallotResponse: MessageFns<BallotResponse> = {
             }
 
             message.successor = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1643,8 +1998,8 @@ export const HandOverResponse: MessageFns<HandOverResponse> = {
 };
 
 /**
- * Changes the acceptors of a running cluster (R17). Every acceptor serves it. Headers are checked for the cluster only, because
- * these calls go from one configuration to another.
+ * Changes the acceptors of a running cluster (R17), and its list of members (R18). Every acceptor serves it. Headers are checked
+ * for the cluster only, because these calls go from one configuration to another.
  *
  *   operator ─ Plan, Change ─▶ a member of C ─ Ballot (promise) ─▶ members of C
  *                                            ─ Exchange (reserve) ─▶ members of D
@@ -1684,7 +2039,18 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: ChangeResponse): Buffer => Buffer.from(ChangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeResponse => ChangeResponse.decode(value),
   },
-  /** Acceptors tell one another where they stand, and of newer configurations. */
+  /** Has a list with other proposers or learners chosen, or with another zone for leaders. It may be sent again. */
+  changeMembers: {
+    path: "/synod.v1.ConfigurationService/ChangeMembers" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeMembersRequest): Buffer => Buffer.from(ChangeMembersRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ChangeMembersRequest => ChangeMembersRequest.decode(value),
+    responseSerialize: (value: ChangeMembersResponse): Buffer =>
+      Buffer.from(ChangeMembersResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ChangeMembersResponse => ChangeMembersResponse.decode(value),
+  },
+  /** Acceptors tell one another where they stand, and of newer configurations and lists. */
   exchange: {
     path: "/synod.v1.ConfigurationService/Exchange" as const,
     requestStream: false as const,
@@ -1694,7 +2060,7 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: ExchangeResponse): Buffer => Buffer.from(ExchangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ExchangeResponse => ExchangeResponse.decode(value),
   },
-  /** Basic Paxos on the successor of a configuration. */
+  /** Basic Paxos on the next change: a successor of the configuration, or of the list of members. */
   ballot: {
     path: "/synod.v1.ConfigurationService/Ballot" as const,
     requestStream: false as const,
@@ -1733,9 +2099,11 @@ export interface ConfigurationServiceServer extends UntypedServiceImplementation
   plan: handleUnaryCall<PlanRequest, PlanResponse>;
   /** Has a planned configuration chosen. The acceptors do the rest by themselves. It may be sent again. */
   change: handleUnaryCall<ChangeRequest, ChangeResponse>;
-  /** Acceptors tell one another where they stand, and of newer configurations. */
+  /** Has a list with other proposers or learners chosen, or with another zone for leaders. It may be sent again. */
+  changeMembers: handleUnaryCall<ChangeMembersRequest, ChangeMembersResponse>;
+  /** Acceptors tell one another where they stand, and of newer configurations and lists. */
   exchange: handleUnaryCall<ExchangeRequest, ExchangeResponse>;
-  /** Basic Paxos on the successor of a configuration. */
+  /** Basic Paxos on the next change: a successor of the configuration, or of the list of members. */
   ballot: handleUnaryCall<BallotRequest, BallotResponse>;
   /** What there is to inherit, in pages. */
   list: handleUnaryCall<ListRequest, ListResponse>;

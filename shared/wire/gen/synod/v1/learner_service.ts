@@ -234,18 +234,16 @@ export interface ForgetLearnerRequest {
   /** 16 bytes. Alternatively, give the learner's number. */
   learnerDisk: Uint8Array;
   learner: number;
-  /** Forget the disk even if too few disks then hold values below a floor, or it may have a log's only sound copy. */
+  /** Take the learner off the list even if too few disks then hold values below a floor. */
   force: boolean;
 }
 
 export interface ForgetLearnerResponse {
+  /** Empty if the learner has never connected. */
   learnerDisk: Uint8Array;
-  /**
-   * The acceptors that no longer count the disk. Repeat the call until these are all acceptors. NOT_FOUND: none of them ever
-   * counted it.
-   */
+  /** The acceptors that have checked what the other learners hold. */
   acceptors: number[];
-  /** The acceptors that could not be reached. */
+  /** The acceptors that could not. They hear of the new list when they are back. */
   missing: number[];
   /** For people: what only that disk held, one line per log. */
   lost: string[];

@@ -27,6 +27,8 @@ export interface Heartbeat {
   ledCount: number;
   /** The exclusive or of a 32-bit hash of each (log, ballot) that it leads. */
   ledDigest: number;
+  /** The sender is in the zone that the cluster prefers for its leaders, and is able to lead. Others then hand their logs over. */
+  preferred: boolean;
 }
 
 /** Changes in the logs that the sender leads. */
@@ -200,7 +202,7 @@ export const LedLog: MessageFns<LedLog> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { proposer: 0, incarnation: new Uint8Array(0), ledCount: 0, ledDigest: 0 };
+  return { proposer: 0, incarnation: new Uint8Array(0), ledCount: 0, ledDigest: 0, preferred: false };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -216,6 +218,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.ledDigest !== 0) {
       writer.uint32(37).fixed32(message.ledDigest);
+    }
+    if (message.preferred !== false) {
+      writer.uint32(40).bool(message.preferred);
     }
     return writer;
   },
@@ -263,6 +268,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.ledDigest = reader.fixed32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.preferred = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,109 @@
+/**
+ * Keeps the list of members in step with the settings, with DNS, and with the zones that members report (R18). This is how a cluster gets
+ * its first list, and why scaling on Kubernetes needs no command.
+ */
+import { messageOf } from '../../../shared/base/errors.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { holdBothQuorums, idsOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { applyChange, findMember, hasSameContents, isSameMember } from '../../../shared/membership/member-list.ts';
+import type { ClusterMembers, MemberName } from '../../../shared/membership/member-list.ts';
+import type { Standing } from '../../../shared/wire/codec/succession.ts';
+import type { Followers } from '../followers.ts';
+import type { Changes } from '../reconfiguration/changes.ts';
+import type { Sessions } from '../sessions.ts';
+import type { ListedMembers } from './listed.ts';
+
+/** A proposer or learner with an open stream to this acceptor. `zone` is the one that it has reported, and may be empty. */
+interface ConnectedMember extends MemberName {
+  readonly zone: string;
+}
+
+export function listConnected(sessions: Sessions, followers: Followers): ConnectedMember[] {
+  return [
+    ...sessions.status().map(({ proposer: id, zone }) => ({ role: 'proposer', id, zone }) as const),
+    ...followers.status().map(({ learner: id, zone }) => ({ role: 'learner', id, zone }) as const),
+  ];
+}
+
+export interface ReconcilerPorts {
+  readonly log: Log;
+  /** The proposers and learners with open streams. Without this port, the acceptor proposes no list by itself. */
+  readonly connected?: () => readonly ConnectedMember[];
+}
+
+export class Reconciler {
+  readonly #members: ListedMembers;
+  readonly #changes: Changes;
+  readonly #ports: ReconcilerPorts;
+  /** The number of ticks for which the list has been out of date. */
+  #staleTicks = 0;
+  #isBusy = false;
+  #lastFailure = '';
+
+  constructor(members: ListedMembers, changes: Changes, ports: ReconcilerPorts) {
+    this.#members = members;
+    this.#changes = changes;
+    this.#ports = ports;
+  }
+
+  /** The listed members that this acceptor would drop: its settings no longer name them, and they are not connected. */
+  get unwanted(): MemberName[] {
+    const connected = this.#ports.connected?.() ?? [];
+    return this.#members.chosen.members
+      .filter((member) => this.#members.isWithdrawn(member) && !connected.some((each) => isSameMember(each, member)))
+      .map(({ role, id }) => ({ role, id }));
+  }
+
+  /**
+   * Call it every second. `standings` has the acceptors of the configuration that answer, this one included. An acceptor waits one tick
+   * for each before it in `position`, so that they do not all propose the same change at once.
+   */
+  tick(present: Configuration, standings: readonly Standing[], position: number): void {
+    const { connected, log } = this.#ports;
+    const { proposer, learner } = this.#members.settings;
+    if (connected === undefined || this.#isBusy || proposer?.isAsked === false || learner?.isAsked === false) return;
+    const update = (list: ClusterMembers): ClusterMembers => this.#update(list, present, standings, connected());
+    const { list } = this.#members;
+    const canVote = ({ disk }: { readonly disk: string }): boolean =>
+      standings.some((standing) => standing.disk === disk && standing.speaks && standing.isComplete);
+    const isStale = (list.number === 0 || !hasSameContents(list, update(list))) && holdBothQuorums(present, canVote);
+    this.#staleTicks = isStale ? this.#staleTicks + 1 : 0;
+    if (this.#staleTicks <= position) return;
+    this.#staleTicks = 0;
+    this.#isBusy = true;
+    this.#changes
+      .changeMembers(update)
+      .catch((error: unknown) => {
+        if (this.#lastFailure === messageOf(error)) return;
+        this.#lastFailure = messageOf(error);
+        log.warn({ error: this.#lastFailure }, 'the list of members cannot be updated now; it is tried again');
+      })
+      .finally(() => (this.#isBusy = false));
+  }
+
+  #update(
+    list: ClusterMembers,
+    present: Configuration,
+    standings: readonly Standing[],
+    connected: readonly ConnectedMember[],
+  ): ClusterMembers {
+    const members = this.#members;
+    const reported = [
+      ...standings.flatMap(({ acceptor: id, zone }) => (zone === '' ? [] : ({ role: 'acceptor', id, zone } as const))),
+      ...connected.filter((member) => members.findRefusal(member, list) === undefined),
+    ];
+    // A member that restarts without its setting keeps its zone, or acceptors would trim what only that zone holds.
+    const add = reported.map((member) => {
+      const entry = findMember(list, member) ?? members.makeEntry(member);
+      return { ...entry, zone: member.zone === '' ? entry.zone : member.zone };
+    });
+    // One acceptor with a mistake in its settings must not take members off the list, so all that answer have to agree.
+    const drop = list.members.filter((member) =>
+      member.role === 'acceptor'
+        ? !idsOf(present).includes(member.id)
+        : standings.every(({ unwanted }) => unwanted.some((each) => isSameMember(each, member))),
+    );
+    return applyChange(list, { add, drop });
+  }
+}

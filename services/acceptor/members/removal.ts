@@ -1,0 +1,148 @@
+/**
+ * An operator's change of the list of members. Values that acceptors have trimmed exist only on learners, so every acceptor is asked
+ * before a learner leaves. The same question frees an acceptor that waits for that learner after a restart, and needs no quorum (R5).
+ */
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import type { ConfigurationMember } from '../../../shared/membership/configuration.ts';
+import { applyChange, listedIds } from '../../../shared/membership/member-list.ts';
+import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
+import { countMissing, counts, findSoleZone } from '../../../shared/paxos/acceptor/holders.ts';
+import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
+import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
+import { gather } from '../../../shared/reconfiguration/peer.ts';
+import type { Followers } from '../followers.ts';
+import type { Configurations } from '../reconfiguration/configurations.ts';
+
+/** `holders`: those that stay must meet the rule for holders. `one`: one of them must hold each value. `none`: values may be lost. */
+export type Needed = 'holders' | 'one' | 'none';
+
+export interface Leaving {
+  readonly learners: readonly number[];
+  /** The list without them. */
+  readonly after: ClusterMembers;
+  readonly needed: Needed;
+}
+
+/** What one acceptor says to that. */
+export interface Excused {
+  /** It waited for one of these learners, and no longer does. */
+  readonly isFreed: boolean;
+  /** False while it takes no part or copies logs, because it then does not know what learners hold. */
+  readonly canJudge: boolean;
+  /** For people: why the learners must stay; empty if they may leave. */
+  readonly objection: string;
+  /** For people: what only they may hold, one line for each log. */
+  readonly lost: readonly string[];
+}
+
+export interface MembersChanged {
+  readonly members: ClusterMembers;
+  /** The acceptors that have judged the change, and those that could not. */
+  readonly judges: readonly number[];
+  readonly missing: readonly number[];
+  readonly freed: readonly number[];
+  readonly lost: readonly string[];
+  /** Why the list has not changed, although acceptors were freed; empty if it has. */
+  readonly keptBecause: string;
+}
+
+export type AskAcceptor = (acceptor: ConfigurationMember, leaving: Leaving) => Promise<Excused>;
+
+const LOST_LINES_MAX = 1_000;
+
+/** Resolves once a list with the change is chosen. It may be repeated. */
+export async function changeMembers(
+  own: Configurations,
+  change: MembersChange,
+  needed: Needed,
+  ask: AskAcceptor,
+): Promise<MembersChanged> {
+  const present = own.history.at(-1);
+  if (present === undefined || !own.isMember)
+    throw new SynodError('UNAVAILABLE', own.silentBecause ?? 'it is a standby');
+  const update = (list: ClusterMembers): ClusterMembers => requireEachRole(list, applyChange(list, change));
+  const learners = [...(change.remove ?? []), ...(change.drop ?? [])].flatMap(({ role, id }) =>
+    role === 'learner' ? id : [],
+  );
+  const leaving = { learners, after: update(own.members.list), needed };
+  const asked = learners.length === 0 ? [] : present.members;
+  const { answers } = await gather<Excused & { readonly id: number }>(
+    asked.map((member) => [
+      member.acceptor,
+      ask(member, leaving).then((answer) => ({ ...answer, id: member.acceptor })),
+    ]),
+  );
+  const idsWhere = (has: (answer: Excused) => boolean): number[] =>
+    answers.flatMap((answer) => (has(answer) ? answer.id : [])).sort((a, b) => a - b);
+  const judges = idsWhere(({ canJudge }) => canJudge);
+  const outcome = {
+    judges,
+    missing: asked.flatMap(({ acceptor }) => (judges.includes(acceptor) ? [] : acceptor)),
+    freed: idsWhere(({ isFreed }) => isFreed),
+    lost: [...new Set(answers.flatMap(({ lost }) => lost))],
+  };
+  try {
+    const objector = answers.find(({ objection }) => objection !== '');
+    if (objector !== undefined)
+      throw new SynodError('FAILED_PRECONDITION', `acceptor ${objector.id} refuses: ${objector.objection}`);
+    if (asked.length > 0 && judges.length === 0)
+      throw new SynodError('UNAVAILABLE', 'no acceptor can tell yet what the learners hold: try again');
+    return { ...outcome, members: await own.changes.changeMembers(update), keptBecause: '' };
+  } catch (error) {
+    if (outcome.freed.length === 0) throw error;
+    return { ...outcome, lost: [], members: own.members.list, keptBecause: messageOf(error) };
+  }
+}
+
+function requireEachRole(before: ClusterMembers, after: ClusterMembers): ClusterMembers {
+  for (const role of ['proposer', 'learner'] as const)
+    if (listedIds(after, role).length === 0 && listedIds(before, role).length > 0)
+      throw new SynodError('FAILED_PRECONDITION', `the cluster would have no ${role} left: add another one first`);
+  return after;
+}
+
+/** This acceptor's answer to `changeMembers`. */
+export function excuse(own: Configurations, followers: Followers, { learners, after, needed }: Leaving): Excused {
+  const { core, members } = own;
+  const isFreed = core?.membership.excuse((learner) => learners.includes(learner)) ?? false;
+  if (core === undefined || !own.canVote) return { isFreed, canJudge: false, objection: '', lost: [] };
+  const { state } = core.machine;
+  const rule = members.holderRule(core.voters, after);
+  const returning = [...followers.status()].find(
+    ({ learner: id }) => learners.includes(id) && members.findRefusal({ role: 'learner', id }, after) === undefined,
+  );
+  const required = needed === 'holders' ? rule : { ...rule, count: needed === 'one' ? 1 : 0, zones: [] };
+  const objection =
+    returning === undefined
+      ? findShortfall(state, required, followers.working())
+      : `learner ${returning.learner} is still connected (perhaps it is just paused), and would join again: end its process first`;
+  return { isFreed, canJudge: true, objection, lost: listLost(state, rule) };
+}
+
+/** For people: a log whose trimmed values too few of these learners hold; empty if there is none. */
+function findShortfall(state: AcceptorState, rule: HolderRule, working: readonly number[]): string {
+  for (const log of state.logs.values()) {
+    const holders = state.holdersOfTrimmed(log, working).filter((learner) => counts(rule, learner));
+    if (log.floor === 0 || countMissing(rule, holders) === 0) continue;
+    const few =
+      holders.length < rule.count
+        ? `fewer than ${rule.count} of the learners that stay are`
+        : `outside zone ${findSoleZone(rule, holders) ?? ''}, no learner that stays is`;
+    return (
+      `${few} known to hold log ${JSON.stringify(log.name)} below slot ${log.floor}, which acceptors no longer keep. ` +
+      'Try again once they have caught up, and use --force only if those values may be lost'
+    );
+  }
+  return '';
+}
+
+function listLost(state: AcceptorState, rule: HolderRule): string[] {
+  const lost: string[] = [];
+  for (const { name, floor, holders } of state.logs.values()) {
+    const staying = [...holders].filter(([disk]) => counts(rule, state.learnerOf(disk)));
+    const held = Math.max(0, ...staying.map(([, report]) => report.held));
+    if (held < floor && lost.length < LOST_LINES_MAX)
+      lost.push(`log ${JSON.stringify(name)}: no other learner is known to hold slots ${held} to ${floor - 1}`);
+  }
+  return lost;
+}

@@ -1,0 +1,70 @@
+/** What zones mean for a cluster. A zone is a set of machines that may fail together; a member without one is taken to fail alone. */
+import type { HolderRule } from '../paxos/acceptor/holders.ts';
+import { holdersFor, toleratedLosses } from '../paxos/quorum/losses.ts';
+import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
+import { hasBothQuorums } from './configuration.ts';
+import { findMember, listedIds } from './member-list.ts';
+import type { ClusterMembers, MemberName } from './member-list.ts';
+
+/** The acceptors of a configuration: their ids in the order of their positions, and their quorum system. */
+export interface Voters {
+  readonly ids: readonly number[];
+  readonly quorum: QuorumSystem;
+}
+
+/** The members that work now, by their ids. */
+export interface Working extends Readonly<Record<MemberName['role'], readonly number[]>> {
+  /** For each log with trimmed values, the learners that hold them all. Logs with the same holders need only one entry. */
+  readonly holders: readonly (readonly number[])[];
+}
+
+/** What the cluster would lack first after the loss of a zone. */
+export type ZoneRisk = 'quorum' | 'proposer' | 'learner' | 'data';
+
+export function listZones({ members }: ClusterMembers): string[] {
+  return [...new Set(members.map(({ zone }) => zone))].filter((zone) => zone !== '').sort();
+}
+
+/** Why the cluster would not go on without this zone; undefined if it would. */
+export function findZoneRisk(
+  zone: string,
+  list: ClusterMembers,
+  voters: Voters,
+  working: Working,
+): ZoneRisk | undefined {
+  const left = (role: MemberName['role'], ids = working[role]): number[] => outside(zone, list, role, ids);
+  if (!isQuorum(voters, left('acceptor'))) return 'quorum';
+  if (left('proposer').length === 0) return 'proposer';
+  if (left('learner').length === 0) return 'learner';
+  return working.holders.some((learners) => left('learner', learners).length === 0) ? 'data' : undefined;
+}
+
+/**
+ * R10: which learners must hold a slot before acceptors trim it. One of them must be left after any loss that leaves a quorum: that of
+ * any N machines, and that of a zone. A list with too few learners for that needs all of them, but no fewer than `countMin`.
+ */
+export function makeHolderRule(list: ClusterMembers, voters: Voters | undefined, countMin: number): HolderRule {
+  const learners = listedIds(list, 'learner');
+  const losses = voters === undefined ? 0 : toleratedLosses(voters.quorum);
+  const mayFail = listZones(list).filter(
+    (zone) => voters !== undefined && isQuorum(voters, outside(zone, list, 'acceptor', voters.ids)),
+  );
+  return {
+    learners,
+    count: Math.max(countMin, Math.min(holdersFor(losses), learners.length)),
+    zones: mayFail
+      .map((zone) => ({ zone, outside: outside(zone, list, 'learner', learners) }))
+      .filter((each) => each.outside.length > 0),
+  };
+}
+
+function outside(zone: string, list: ClusterMembers, role: MemberName['role'], ids: readonly number[]): number[] {
+  return ids.filter((id) => findMember(list, { role, id })?.zone !== zone);
+}
+
+function isQuorum({ ids, quorum }: Voters, present: readonly number[]): boolean {
+  return hasBothQuorums(
+    quorum,
+    ids.reduce((set, id, position) => (present.includes(id) ? set | (1 << position) : set), 0),
+  );
+}
