@@ -37,7 +37,9 @@ async function scrapeOf(role: Role): Promise<string> {
   // Values do not matter here: only names, texts and labels are read.
   const zero = new Proxy({}, { get: () => () => 0 });
   if (role === 'acceptor') {
-    acceptorMetrics(metrics).gauges(zero as Parameters<ReturnType<typeof acceptorMetrics>['gauges']>[0]);
+    const acceptor = acceptorMetrics(metrics);
+    acceptor.gauges(zero as Parameters<typeof acceptor.gauges>[0]);
+    acceptor.zones(() => new Map([['any', undefined]]));
     callMetrics(metrics);
   } else if (role === 'proposer')
     proposerMetrics(metrics, [1]).gauges(zero as Parameters<ReturnType<typeof proposerMetrics>['gauges']>[0]);

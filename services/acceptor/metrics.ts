@@ -1,6 +1,7 @@
 /** The metrics of an acceptor: notes of its machine, its journal and its streams. */
 import { reasonOf } from './core.ts';
 import type { Purpose, RejectReason } from '../../shared/paxos/messages.ts';
+import type { ZoneRisk } from '../../shared/membership/zones.ts';
 import type { Note, Phase } from '../../shared/paxos/notes.ts';
 import { BATCH_BUCKETS } from '../../shared/process/telemetry/metrics.ts';
 import type { ActivityNames, ActivityNow, Metrics } from '../../shared/process/telemetry/metrics.ts';
@@ -66,6 +67,15 @@ export function acceptorMetrics(metrics: Metrics) {
   return {
     gauges: (of: Gauges): void => {
       metrics.gauges(GAUGES, of);
+    },
+    /** `risks` gives each zone with what the cluster would lack without it. */
+    zones: (risks: () => ReadonlyMap<string, ZoneRisk | undefined>): void => {
+      metrics.gaugesOf(
+        'synod_acceptor_zone_may_fail',
+        'Whether the cluster would go on with all its data if this zone were lost now; only for zones on the list of members',
+        'zone_name',
+        () => Object.fromEntries(Array.from(risks(), ([zone, risk]) => [zone, () => Number(risk === undefined)])),
+      );
     },
     synced: (ms: number): void => {
       syncs.observe({}, ms / 1_000);

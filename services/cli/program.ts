@@ -412,15 +412,12 @@ function operatorCommands(program: Command, add: Add, cluster: Cluster): void {
     ),
   ).action(cluster(([log = '', to = ''], _options, context) => moveLeader(log, to, context)));
 
-  const learner = program
-    .command('learner')
-    .description('Forget the disk of a learner that will not come back.')
-    .exitOverride();
+  const learner = program.command('learner').description('Forget a learner that will not come back.').exitOverride();
   clusterOptions(
     add(
       learner,
       'forget <learner>',
-      "Make acceptors forget a learner's disk, given by the learner's number or the disk's id.",
+      'Take a learner off the list of members, given by its number or the id of its disk.',
       ['synodctl learner forget 2'],
     ),
   )

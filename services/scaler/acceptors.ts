@@ -2,15 +2,18 @@
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { CALL_MS } from '../../shared/reconfiguration/peer.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
+import type { MemberName } from '../../shared/membership/member-list.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../shared/rpc/connection.ts';
 import { readConfiguration, readHistory } from '../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
+import { readMembers, writeMemberName } from '../../shared/wire/codec/members.ts';
 import { readStanding } from '../../shared/wire/codec/succession.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService as Service } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { Needed } from '../../shared/wire/gen/synod/v1/members.ts';
 import { addressOf, hasQuorum, isPodOf, unreachableIn } from './order.ts';
 import type { Pods, Step, View } from './order.ts';
 
@@ -89,6 +92,19 @@ export class Acceptors {
     }
   }
 
+  /** Takes members off the list. The acceptors refuse while too few other learners hold what they have trimmed. */
+  async remove(members: readonly MemberName[]): Promise<void> {
+    if (this.#asked === undefined) throw new SynodError('UNAVAILABLE', 'no member gives the configuration');
+    const request = {
+      header: this.#header,
+      add: [],
+      remove: members.map(writeMemberName),
+      needed: Needed.NEEDED_UNSPECIFIED,
+    };
+    const { keptBecause } = await this.#asked.unary(Service.changeMembers, request, { timeoutMs: CHANGE_MS });
+    if (keptBecause !== '') throw new SynodError('UNAVAILABLE', keptBecause);
+  }
+
   /** The first of these members that has all logs, and sees a quorum before and after the change. */
   async #firstAbleTo(successor: Configuration, addresses: readonly string[]): Promise<Connection | undefined> {
     for (const address of addresses) {
@@ -135,6 +151,12 @@ export class Acceptors {
     const present = history.at(-1);
     if (present === undefined || !own.isMember) throw new SynodError('UNAVAILABLE', own.trouble);
     const proposed = said.proposed === undefined ? undefined : readConfiguration(said.proposed);
-    return { present, previous: history.at(-2), proposed, standings: [own, ...said.others.map(readStanding)] };
+    return {
+      present,
+      previous: history.at(-2),
+      proposed,
+      members: said.members && readMembers(said.members),
+      standings: [own, ...said.others.map(readStanding)],
+    };
   }
 }

@@ -15,6 +15,12 @@ export const scalerSettings = z
     'tls.key': text({ describe: 'the private key of the certificate', form: 'FILE' }),
     'tls.ca': text({ describe: 'the authorities that sign the certificates of members', form: 'FILE' }),
     statefulset: text({ describe: "the name of the acceptors' StatefulSet, in the namespace of this pod" }),
+    'learners.statefulset': optional(
+      text({
+        describe:
+          "the name of the learners' StatefulSet; learners beyond its replicas are taken off the list of members",
+      }),
+    ),
     http: hostPort({ describe: 'the address for probes, and for pods that ask whether they may stop' }),
     'replace.after': optional(
       duration({

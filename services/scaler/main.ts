@@ -11,10 +11,11 @@ import { Acceptors } from './acceptors.ts';
 import { scalerSettings } from './config.ts';
 import { GoneNodes } from './gone.ts';
 import { readPod, readPods } from './kubernetes.ts';
+import { SurplusLearners } from './learners.ts';
 import { serverOf } from './port.ts';
 import { Scaler } from './scaler.ts';
 
-const SUMMARY = "on Kubernetes, makes the pods of the acceptors' StatefulSet the members of the cluster.";
+const SUMMARY = 'on Kubernetes, makes the members of the cluster follow the StatefulSets of acceptors and learners.';
 /** Between two rounds. Milliseconds. */
 const ROUND_MS = 2_000;
 
@@ -27,11 +28,21 @@ runMain(async () => {
   const { 'tls.ca': ca, 'tls.cert': cert, 'tls.key': key, 'tls.id': idForm } = config;
   const identities = new Identities(config.cluster, idForm);
   const tls = { files: { ca, cert, key }, identities };
+  const acceptors = new Acceptors(config.cluster, { secured: securedBy(tls.files, 'acceptor') });
+  const learnerSet = config['learners.statefulset'];
   const scaler = new Scaler({
     readPods: () => readPods(api, config.statefulset),
     readPod: (name) => readPod(api, name),
     gone: afterMs === undefined ? undefined : new GoneNodes(afterMs, { api, clock: realClock, log }),
-    acceptors: new Acceptors(config.cluster, { secured: securedBy(tls.files, 'acceptor') }),
+    acceptors,
+    learners:
+      learnerSet === undefined
+        ? undefined
+        : new SurplusLearners({
+            readReplicas: async () => (await readPods(api, learnerSet)).replicas,
+            remove: (learners) => acceptors.remove(learners),
+            log,
+          }),
     clock: realClock,
     log,
   });

@@ -2,6 +2,7 @@
 import { setOf } from '../../shared/reconfiguration/peer.ts';
 import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -29,6 +30,8 @@ export interface View {
   readonly previous: Configuration | undefined;
   /** A successor that has votes, and is not known to be chosen. */
   readonly proposed: Configuration | undefined;
+  /** Undefined if the acceptor shows no list of members. */
+  readonly members?: ClusterMembers | undefined;
   /** Of those that answered. */
   readonly standings: readonly Standing[];
   /** Members that answer the others, and that proposers may not be able to use. Undefined: they were not asked. */

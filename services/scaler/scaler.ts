@@ -6,6 +6,7 @@ import type { Clock } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { GoneNodes } from './gone.ts';
+import type { SurplusLearners } from './learners.ts';
 import { mayStop, nextStep, whyNotBegin } from './order.ts';
 import type { Pod, Pods, Verdict, View } from './order.ts';
 
@@ -16,6 +17,8 @@ export interface ScalerPorts {
   readonly acceptors: Pick<Acceptors, 'look' | 'change'>;
   /** Undefined: no claim is ever deleted. */
   readonly gone?: GoneNodes | undefined;
+  /** Undefined: no learner is ever removed. */
+  readonly learners?: SurplusLearners | undefined;
   readonly clock: Pick<Clock, 'now'>;
   readonly log: Log;
 }
@@ -98,6 +101,7 @@ export class Scaler {
       }
       // Pods get their answers also while a change takes long.
       if (!wasChanging) void this.#change(pods, view);
+      if (view.members !== undefined) void this.#ports.learners?.round(view.members);
       await gone?.round(pods, view, wasChanging || this.#stopping().length > 0);
     } catch (error) {
       gone?.forget();

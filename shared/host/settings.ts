@@ -14,6 +14,7 @@ import {
   ipPort,
   members,
   optional,
+  optionalOrEmpty,
   setting,
   size,
   text,
@@ -55,7 +56,7 @@ export const commonSettings = {
     must: '1 to 64 letters, digits, dots, dashes or underscores',
   }),
   id: integer({ describe: 'the number of this process within its role', min: 1, max: ID_MAX }),
-  zone: optional(
+  zone: optionalOrEmpty(
     text({
       describe: 'the zone of this member: a set of machines that may fail together',
       pattern: ZONE_NAME,

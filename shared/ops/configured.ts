@@ -1,4 +1,5 @@
 /** Which members there should be, as those that answer are configured: one that has no address here is part of the answer, too. */
+import { findList } from './diagnosis/zones.ts';
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
 import { ON_WIRE, isHeard } from './member.ts';
@@ -39,7 +40,14 @@ export function withConfigured(
       ofRole.some(({ place }) => place.lasting !== undefined);
     const seen = { source: endpoints.source, isTold: isSearched || hasHearer(members) };
     const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ standby: 'unlisted' } as const) : {};
-    if (later === undefined) return known === undefined ? ofRole : matched(role, ofRole, known, seen, stray);
+    if (known === undefined && later === undefined) return ofRole;
+    // Endpoints that were written before a host was removed still name its members.
+    const hasRemoved = role !== 'acceptor' && findList(members)?.removed.some((each) => each.role === role) === true;
+    const isExpected = ({ place, said }: Member): boolean =>
+      !hasRemoved ||
+      typeof said !== 'string' ||
+      [...(known?.values() ?? [])].some(({ address }) => address === place.address);
+    if (later === undefined) return matched(role, ofRole.filter(isExpected), known ?? new Map(), seen, stray);
     // R17: the settings, and members that are behind, may name acceptors that were removed.
     const present = later.members.map(
       ({ acceptor, address }) => [acceptor, known?.get(acceptor) ?? { address, heardBy: undefined }] as const,

@@ -13,6 +13,7 @@ import type { Reach } from './reach.ts';
 import { Endpoints } from './endpoints.ts';
 import type { Place } from './endpoints.ts';
 import { withConfigured } from './configured.ts';
+import { findList } from './diagnosis/zones.ts';
 import { laterOf, marked } from './later.ts';
 import type { Member, Said } from './member.ts';
 import { onceEach } from './member.ts';
@@ -41,8 +42,20 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
       !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
   );
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
+  // Endpoints that were written before a host was added do not name its members.
+  const added = (findList(asked)?.members ?? []).filter(
+    ({ role, id, address, isPinned }) =>
+      isPinned &&
+      endpoints.roles.includes(role) &&
+      !asked.some(
+        ({ place, said, id: own }) =>
+          place.address === address || (place.role === role && own === id && typeof said !== 'string'),
+      ),
+  );
   const found = await Promise.all(
-    unasked.map(({ acceptor: id, address }) => ask({ role: 'acceptor', id, address, listening: true }, wanted, brief)),
+    [...unasked.map(({ acceptor: id, address }) => ({ role: 'acceptor', id, address }) as const), ...added].map(
+      ({ role, id, address }) => ask({ role, id, address, listening: true }, wanted, brief),
+    ),
   );
   const answered = found.filter(({ said }) => typeof said !== 'string');
   // One process can have two addresses, such as a name and its IP address. The one in the configuration counts.

@@ -6,6 +6,7 @@ export const UNSHOWN: Readonly<Record<string, string>> = {
   synod_proposer_stopped_logs:
     'the alert SynodLogStopped reports it, and the log of the proposer names the logs and the reasons',
   synod_acceptor_refused_logs: 'the alert SynodJournalFull reports it, and synodctl status names the logs',
+  synod_acceptor_zone_may_fail: 'the alert SynodZoneNeeded reports it, and synodctl status gives the reason',
   synod_learner_kv_full: 'the alert SynodStoreFull reports it, and synodctl status names the stores',
   synod_learner_disk_nearly_full: 'the alert SynodLearnerDiskNearlyFull reports it',
   synod_learner_backup_expected: 'the alert SynodBackupOld depends on it, and synodctl status names a missing backup',

@@ -29,7 +29,8 @@ proposers:
   resources: {}
 
 learners:
-  # Empty: as many as the acceptors need to keep trimming while one learner is down. That is 3 for three acceptors, 4 for five and 5 for seven.
+  # Empty: as many as the acceptors need to keep trimming while one learner is down. That is 3 for three acceptors, 4 for five and 5 for seven,
+  # and at least 4 with a witness.
   replicas:
   storage: 8Gi
   storageClass: ''
@@ -47,6 +48,8 @@ settings: {}
 placement:
   # Prefer an even spread of each role over zones.
   zones: true
+  # For two sites and a witness: the zone that gets only acceptors (docs/run/zones.md).
+  witnessZone: ''
   # Never put two acceptors on one node. An acceptor without a node of its own waits.
   nodePerAcceptor: false
   nodeSelector: {}
@@ -80,7 +83,7 @@ console:
   # Lets everybody who has its token change keys, leaders and acceptors.
   operator: false
 
-# Changes the members to match acceptors.replicas, and holds an acceptor's pod while the others need it.
+# Changes the members to match acceptors.replicas and learners.replicas, and holds an acceptor's pod while the others need it.
 scaler:
   enabled: true
   # Replace an acceptor whose local volume went with its node. It takes a ClusterRole, and the right to delete acceptors' claims.

@@ -4,7 +4,7 @@ import type { Metric } from '../../monitoring/catalogue.ts';
 import { code, grouped, page, table } from './markdown.ts';
 
 const HEAD =
-  "Each role serves these at `/metrics` of its HTTP port, beside Node's own (`process_…`, `nodejs_…`). All series exist from the start, at zero, and also have the labels `role` and `id`. Logs and keys are never labels.";
+  "Each role serves these at `/metrics` of its HTTP port, beside Node's own (`process_…`, `nodejs_…`). All series but those of zones exist from the start, at zero, and all also have the labels `role` and `id`. Logs and keys are never labels.";
 
 function rowOf({ name, role, labels, type, help }: Metric): string[] {
   const braces = labels.length === 0 ? '' : `{${labels.join(',')}}`;

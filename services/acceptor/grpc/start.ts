@@ -529,15 +529,7 @@ class AcceptorProcess implements RunningAcceptor {
       },
       followers_behind: () => this.followers.behind,
     });
-    this.#host.metrics.gaugesOf(
-      'synod_acceptor_zone_may_fail',
-      'Whether the cluster would go on with all its data if this zone were lost now, as this acceptor sees it',
-      'zone',
-      () => {
-        const zones = judgeZones(own, this.sessions.working(), this.followers.working());
-        return Object.fromEntries(Array.from(zones, ([zone, risk]) => [zone, () => Number(risk === undefined)]));
-      },
-    );
+    this.#metrics.zones(() => judgeZones(own, this.sessions.working(), this.followers.working()));
   }
 }
 

@@ -7,7 +7,6 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import { OK, parseNumber } from '../context.ts';
 import { askAny, askToLead, untilInterrupted } from '../../../shared/ops/reach.ts';
 import type { Context } from '../context.ts';
-import { EXIT, PartialError } from '../exit.ts';
 import { showLine, showName } from '../../../shared/ops/text.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
 
@@ -56,20 +55,18 @@ export async function forgetLearner(learner: string, force: boolean, context: Co
   const start = freed.length === 0 ? {} : { freed, keptBecause };
   if (context.json) context.io.out(JSON.stringify({ disk, acceptors, missing, lost, ...start }));
   else {
-    const whose = isDisk ? `disk ${disk}` : `learner ${learner} (disk ${disk})`;
+    const whose = isDisk
+      ? `the learner with disk ${disk}`
+      : `learner ${learner}${disk === '' ? '' : ` (disk ${disk})`}`;
     if (freed.length > 0) context.io.out(`acceptors ${freed.join(', ')} no longer wait for ${whose}`);
     context.io.out(
       keptBecause === ''
-        ? `${whose} is forgotten by the acceptors ${acceptors.join(', ') || '–'}`
+        ? `${whose} is forgotten: it is no longer on the list of members`
         : showLine(
-            `Its disk is not forgotten, so the next restart waits for it again (${keptBecause}). If it is gone for good, run synodctl learner forget ${disk} once the cluster is ready`,
+            `It is not forgotten, so the next restart waits for it again (${keptBecause}). If it is gone for good, run synodctl learner forget ${learner} once the cluster is ready`,
           ),
     );
     for (const line of lost) context.io.out(showLine(`lost: ${line}`));
   }
-  if (missing.length === 0) return OK;
-  throw new PartialError(
-    `acceptors ${missing.join(', ')} could not be reached, and may still count the disk: run this again when they are back`,
-    EXIT.unknown,
-  );
+  return OK;
 }

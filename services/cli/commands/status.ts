@@ -24,6 +24,8 @@ import { isAboutBackup } from '../../../shared/ops/diagnosis/backup.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
+import { describeZones } from '../../../shared/ops/diagnosis/zones.ts';
+import { findMember } from '../../../shared/membership/member-list.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { answering, isReady, isSame, statedProtocol, whoOf } from '../../../shared/ops/member.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
@@ -41,6 +43,7 @@ interface MemberRow {
   readonly role: string;
   readonly id: number;
   readonly address: string;
+  readonly zone: string | null;
   readonly state: 'ready' | 'not ready' | 'down' | 'missing' | 'not asked' | 'spare' | 'no member';
   readonly uptimeMs: number | null;
   readonly version: string | null;
@@ -82,7 +85,18 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const verdict = diagnosis.verdict.reason.code;
   if (context.json)
     context.io.out(
-      JSON.stringify({ canDecide, survives, summary, verdict, findings, configuration, backup, members: rows, logs }),
+      JSON.stringify({
+        canDecide,
+        survives,
+        zones: diagnosis.zones,
+        summary,
+        verdict,
+        findings,
+        configuration,
+        backup,
+        members: rows,
+        logs,
+      }),
     );
   else if (!nobody) {
     const sheet = new Sheet(context.io);
@@ -94,6 +108,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
       ...versionLines(rows),
       ...quorumLines(rows),
       ...survivalLines(survives),
+      ...zoneLines(diagnosis),
       ...configurationLines(configuration),
       ...backupLines(diagnosis),
       ...faultLines(rows),
@@ -187,6 +202,7 @@ function wantedOf(options: StatusOptions, logsMax: number): { all: boolean; logs
 function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRow {
   const { place, id, said, absent } = member;
   const { role, address } = place;
+  const zone = (diagnosis.list && findMember(diagnosis.list, { role, id })?.zone) || null;
   const nothing = {
     uptimeMs: null,
     version: null,
@@ -198,12 +214,13 @@ function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRo
     bytes: null,
     bytesMax: null,
   };
-  if (typeof said === 'string') return { role, id, address, state: absent ?? 'down', ...nothing, notes: [said] };
+  if (typeof said === 'string') return { role, id, address, zone, state: absent ?? 'down', ...nothing, notes: [said] };
   const process: Process | undefined = said.status.process;
   return {
     role,
     id,
     address,
+    zone,
     state: isReady(said) ? 'ready' : 'not ready',
     uptimeMs: process?.uptimeMs ?? null,
     version: process?.version ?? null,
@@ -339,6 +356,13 @@ function survivalLines(losses: number | null): string[] {
   return [
     `survives  ${losses === 0 ? 'no further loss for certain' : `the loss of any ${countText(losses, 'machine')}`}`,
   ];
+}
+
+/** `zones  any one of zones a, b, c may fail` */
+function zoneLines({ zones, list }: Diagnosis): string[] {
+  const lines = describeZones(zones).map(({ en }) => en);
+  if (list !== undefined && list.leaderZone !== '') lines.push(`leaders prefer zone ${list.leaderZone}`);
+  return lines.map((line) => showLine(`zones  ${line}`));
 }
 
 /** Said once for all members that allow faults and have none. */

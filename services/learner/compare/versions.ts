@@ -73,8 +73,8 @@ export class Versions {
       const ofAll = this.versionOf(machine);
       kept.keepInUse(machine, ofAll);
       for (const { id, machines } of heard) {
-        const reached = Math.max(this.#ports.kept.of(id, machine), ofAll);
-        this.#ports.kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
+        const reached = Math.max(kept.of(id, machine), ofAll);
+        kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
       }
     }
   }

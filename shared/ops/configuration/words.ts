@@ -239,18 +239,17 @@ export function doneLines(chosen: Configuration, view: View, { members }: Progre
   const kept = [...idsOf(chosen), ...members.map(({ acceptor }) => acceptor)];
   const left = (previous === undefined ? [] : idsOf(previous)).filter((id) => !kept.includes(id));
   const hasDiskLeft = previous?.members.some((member) => positionIn(chosen, member) < 0) ?? true;
-  const keepsOne = mayLackFirst(view);
-  const done = `done     ${membersText(members)}.${hasDiskLeft && !keepsOne ? ' No disk that has left is needed any more.' : ''}`;
-  if (left.length === 0) return keepsOne && local === undefined ? [done, KEEP_ONE] : [done];
+  const advice = mayLackFirst(view) && local === undefined ? [NEEDS_LEARNER] : [];
+  const done = `done     ${membersText(members)}.${hasDiskLeft && advice.length === 0 ? ' No disk that has left is needed any more.' : ''}`;
+  if (left.length === 0) return [done, ...advice];
   const first = view.history.find(({ number }) => number === 1);
   if (local !== undefined && first !== undefined) return [done, ...leftLocally(left, idsOf(first), local)];
   const stop = `stop ${names(left)} and delete ${left.length === 1 ? 'its' : 'their'} data.`;
-  if (!keepsOne) return [done, `You can ${stop}`];
-  return [done, KEEP_ONE, `${left.length === 1 ? 'If that is another one' : 'Apart from that one'}, you can ${stop}`];
+  return [done, ...advice, `You can ${stop}`];
 }
 
-const KEEP_ONE =
-  'Keep one of the acceptors in --acceptors running with its data, if only as a spare: a role that starts asks them where the members are, and an empty one cannot tell it.';
+const NEEDS_LEARNER =
+  'A role that starts may now find the acceptors only through a learner. Check that synodctl status shows one as ready before you stop the last of those in --acceptors.';
 
 /** Whether no member is at an address of the first configuration any more, or the history is too long to tell. */
 export function mayLackFirst({ history, present }: View): boolean {

@@ -1,6 +1,8 @@
 /** What is wrong with a cluster. `synodctl status`, `top` and the console only draw the result. */
+import type { ClusterMembers } from '../../membership/member-list.ts';
 import { toleratedLosses } from '../../paxos/quorum/losses.ts';
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
+import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
 import type { RoleName } from '../endpoints.ts';
 import {
   answering,
@@ -34,6 +36,7 @@ import type { LogHealth, Past } from './logs.ts';
 import { problemsOf } from './members.ts';
 import { common, judge, unservedBy } from './verdict.ts';
 import { Voters, without } from './voters.ts';
+import { findList, findZones, listNeededZones } from './zones.ts';
 
 /** What all members said at one moment. */
 export interface Snapshot {
@@ -51,6 +54,9 @@ export interface Diagnosis {
   /** How many more machines may be lost, whichever they are. Null without a quorum, or if that is not known. */
   readonly survives: number | null;
   readonly holding: Holding | undefined;
+  /** Undefined if no acceptor shows a chosen list of members. */
+  readonly list: ClusterMembers | undefined;
+  readonly zones: readonly ZoneStatus[];
   readonly verdict: Finding<Verdict>;
   /** Causes come before their effects. */
   readonly findings: readonly Finding[];
@@ -77,6 +83,9 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   const { logs, findings: ofLogs } = examineLogs(members, voters, logsMax, past);
   const backup = backupOf(members);
   const holding = findHolding(members);
+  const zones = findZones(members);
+  // A member that is away has a finding of its own, which says more.
+  const needed = away.length === 0 ? listNeededZones(zones) : [];
   const found = [
     ...duplicates(listed),
     ...members.flatMap((member) => memberFindings(member, voters, hearings)),
@@ -84,6 +93,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ...linkFindings(hearings, away.map(whoOf)),
     ...otherLinkFindings(members),
     ...ofLogs,
+    ...needed.map((zone) => finding({ code: 'zone-needed', zone })),
     ...[...clusterProblems(listed, voters, holding), ...backupProblems(members)].map((problem) => finding(problem)),
   ];
   const findings = found
@@ -95,6 +105,8 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     canDecide,
     survives,
     holding,
+    list: findList(members),
+    zones,
     verdict: { reason, severity },
     findings,
     members,

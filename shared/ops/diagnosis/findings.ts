@@ -1,5 +1,6 @@
 /** Everything that can be wrong with a cluster, as data. `diagnose.ts` finds it, and `render.ts` puts it into words. */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
+import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
 import type { RoleName } from '../endpoints.ts';
 import { UNHEARD_MS } from '../member.ts';
 import type { Who } from '../member.ts';
@@ -97,6 +98,7 @@ export type Problem =
   | { readonly code: 'few-holders'; readonly needed: number }
   /** The acceptors survive `losses`, but trimmed values are on only `copies` of the `learners`. */
   | { readonly code: 'few-copies'; readonly losses: number; readonly copies: number; readonly learners: number }
+  | { readonly code: 'zone-needed'; readonly zone: ZoneStatus }
   | { readonly code: 'backup-silent' }
   | { readonly code: 'backup-failing'; readonly why: string }
   | { readonly code: 'backup-empty' }
@@ -163,6 +165,7 @@ export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
   lag: { severity: 'warning' },
   'few-holders': { severity: 'warning', isInSummary: true },
   'few-copies': { severity: 'warning', isInSummary: true, graceMs: 2 * tickMs },
+  'zone-needed': { severity: 'warning', isInSummary: true, graceMs: 2 * tickMs },
   'not-ready': { severity: 'warning', isInSummary: true },
   'leader-lost': { severity: 'error', graceMs: 1.5 * tickMs },
   'not-elected': { severity: 'error', graceMs: 1.5 * tickMs },

@@ -6,6 +6,7 @@ import { bytesText, countText, shellName, shellText, showLine } from '../text.ts
 import type { Diagnosis } from './diagnose.ts';
 import { LAG_MS, POLICIES, STATUS_WORDS } from './findings.ts';
 import type { Finding, Reason, Votes } from './findings.ts';
+import { describeZone } from './zones.ts';
 
 export interface Words {
   /** Two or three words, for a badge or a headline. */
@@ -497,6 +498,10 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       ],
     };
   },
+  'zone-needed': ({ zone }) => ({
+    en: ['zone may not fail', describeZone(zone).en, 'See docs/run/zones.md.'],
+    zh: ['可用区不能失效', describeZone(zone).zh, '参见 docs/run/zones.md。'],
+  }),
   'backup-silent': () => ({
     en: ['no backup', 'a backup is expected, but none has reported since the learners started', CHECK_BACKUP.en],
     zh: ['没有备份', '集群应有备份，但学习者启动后没有收到任何备份的报告', CHECK_BACKUP.zh],

@@ -45,6 +45,12 @@ export function optional<T>(inner: Setting<T>): z.ZodType<T | undefined, string 
   return inner.optional().meta({ ...inner.meta() });
 }
 
+/** The same, but an empty value also leaves it out. Kubernetes gives an empty variable for a label that a pod lacks. */
+export function optionalOrEmpty<T>(inner: Setting<T>): z.ZodType<T | undefined, string | undefined> {
+  const unlessEmpty = z.string().transform((given) => (given === '' ? undefined : given));
+  return optional(unlessEmpty.pipe(inner.optional()).meta({ ...inner.meta() }));
+}
+
 export interface TextAbout extends About {
   readonly pattern?: RegExp;
   /** What the pattern asks for, after "must be". */

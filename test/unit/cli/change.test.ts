@@ -191,20 +191,20 @@ test('the end of a change names the folders to delete, and --acceptors only if n
   expect([said('1 2 3 4 5 6'), said('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([false, true]);
 });
 
-test('whoever removes the last of the first acceptors is told to keep one of them', () => {
+test('whoever removes the last of the first acceptors is told that a learner must know their successors', () => {
   const before = after(first, '3 4 5');
   const seen = view([first, before, after(before, '4 5 6')], {});
   expect(doneLines(seen.present, seen, progressOf(seen)).slice(1)).toEqual([
-    expect.stringMatching(/^Keep one of the acceptors in --acceptors running with its data/),
-    'If that is another one, you can stop acceptor 3 and delete its data.',
+    expect.stringMatching(/^A role that starts may now find the acceptors only through a learner/),
+    'You can stop acceptor 3 and delete its data.',
   ]);
 });
 
-test('a replacement says to keep one of the first acceptors if the history no longer has them', () => {
+test('a replacement gives the same advice if the history no longer has the first acceptors', () => {
   const seen = view([replaced, after(replaced, '1 2 3c')], {});
   expect(doneLines(seen.present, seen, progressOf(seen))).toEqual([
     expect.not.stringContaining('No disk'),
-    expect.stringMatching(/^Keep one/),
+    expect.stringMatching(/only through a learner/),
   ]);
 });
 

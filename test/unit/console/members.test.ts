@@ -293,7 +293,7 @@ test('the form in a table names a log with control characters, and other names w
 
 test.each([
   [[3, 4, 5], 'No disk that has left is needed any more.'],
-  [[4, 5, 6], 'Keep one of the acceptors in --acceptors running with its data'],
+  [[4, 5, 6], 'only through a learner'],
 ])('after a change from acceptors 1, 2, 3 to %j, the console says: %s', (ids, advice) => {
   const first = firstOf([1, 2, 3]);
   const present = nextOf(first, ids);

@@ -12,7 +12,10 @@
 {{- if and (not .Values.scaler.enabled) (ne (int .Values.acceptors.replicas) (int .Values.acceptors.founders)) }}
 {{- fail "without the scaler, acceptors.replicas must equal acceptors.founders: nothing would add or remove the other members" }}
 {{- end }}
-{{- range $key, $instead := dict "SYNOD_ACCEPTORS" "acceptors.replicas" "SYNOD_CLUSTER" "cluster.id" "SYNOD_REPLACE_AFTER" "acceptors.replaceAfter" }}
+{{- if and .Values.placement.witnessZone (not .Values.placement.zones) }}
+{{- fail "placement.witnessZone needs placement.zones: nothing else would put an acceptor there" }}
+{{- end }}
+{{- range $key, $instead := dict "SYNOD_ZONE" "the label topology.kubernetes.io/zone of the nodes" "SYNOD_ACCEPTORS" "acceptors.replicas" "SYNOD_CLUSTER" "cluster.id" "SYNOD_REPLACE_AFTER" "acceptors.replaceAfter" }}
 {{- if hasKey ($.Values.settings | default dict) $key }}
 {{- fail (printf "settings.%s cannot be set: use %s" $key $instead) }}
 {{- end }}

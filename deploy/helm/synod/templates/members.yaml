@@ -63,7 +63,8 @@ kind: StatefulSet
     # Pods are replaced one at a time only by a build with the same protocol number.
     synod/protocol: {{ index $.Chart.Annotations "synod/protocol" | quote }}
 spec:
-  replicas: {{ $own.replicas | default (add (div (sub $.Values.acceptors.replicas 1) 2) 2) }}
+  {{- /* With a witness, each of the two other zones gets at least two learners. */}}
+  replicas: {{ $own.replicas | default (max (add (div (sub $.Values.acceptors.replicas 1) 2) 2) (ternary 4 0 (ne $.Values.placement.witnessZone ""))) }}
   serviceName: {{ $name }}-{{ $role }}s
   # Ids begin at 1, and so do ordinals.
   ordinals: { start: 1 }
@@ -85,6 +86,13 @@ spec:
       terminationGracePeriodSeconds: 30
       {{- end }}
       affinity:
+        {{- if and $.Values.placement.witnessZone (not $isAcceptor) }}
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions:
+                  - { key: topology.kubernetes.io/zone, operator: NotIn, values: [{{ quote $.Values.placement.witnessZone }}] }
+        {{- end }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -119,6 +127,9 @@ spec:
           env:
             - name: SYNOD_ID
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            # Kubernetes 1.35 and later copy this label from the node. Without it, the member has no zone.
+            - name: SYNOD_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: SYNOD_LISTEN, value: '{{ $host }}:{{ $port }}' }
             {{- if $own.storage }}
             # A folder of its own below the mount point, where a file system may keep a lost+found.

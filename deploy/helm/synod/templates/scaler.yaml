@@ -3,14 +3,14 @@
 {{- $deletes := .Values.scaler.deleteClaims }}
 {{- include "synod.account" (list . "scaler") }}
 ---
-# It reads the StatefulSet, and the pods that ask whether they may stop. A cluster has at most seven acceptors.
+# It reads the StatefulSets, and the pods that ask whether they may stop. A cluster has at most seven acceptors.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "synod.metadata" (list . "scaler") }}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
-    resourceNames: [{{ $name }}-acceptor]
+    resourceNames: [{{ $name }}-acceptor, {{ $name }}-learner]
     verbs: [get]
   - apiGroups: ['']
     resources: [pods]
@@ -84,6 +84,7 @@ spec:
           args: [scaler]
           env:
             - { name: SYNOD_STATEFULSET, value: {{ $name }}-acceptor }
+            - { name: SYNOD_LEARNERS_STATEFULSET, value: {{ $name }}-learner }
             - { name: SYNOD_HTTP, value: '{{ include "synod.anyHost" . }}:8001' }
             {{- if $deletes }}
             # After this time, it deletes the claim of an acceptor whose disk is on a deleted node.

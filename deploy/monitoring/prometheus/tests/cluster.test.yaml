@@ -349,3 +349,63 @@ tests:
               description: 'For five minutes, every acceptor of cluster hurt has had too few learners with all trimmed values (missing: 1). Journals are not trimmed, and the cluster survives fewer losses than its acceptors would.'
               runbook: 'docs/run/alerts.md#synodmemberdown'
               summary: 'Too few learners follow the acceptors of cluster hurt'
+
+  # SynodZoneNeeded: a cluster with three zones needs one of them; one with two zones always does.
+  - interval: 15s
+    input_series:
+      - series: 'synod_acceptor_zone_may_fail{cluster="hurt",role="acceptor",id="1",zone_name="a"}'
+        values: '1+0x8 0+0x60'
+      - series: 'synod_acceptor_zone_may_fail{cluster="hurt",role="acceptor",id="1",zone_name="b"}'
+        values: '1+0x70'
+      - series: 'synod_acceptor_zone_may_fail{cluster="hurt",role="acceptor",id="1",zone_name="c"}'
+        values: '1+0x70'
+      - series: 'synod_acceptor_zone_may_fail{cluster="calm",role="acceptor",id="1",zone_name="a"}'
+        values: '0+0x70'
+      - series: 'synod_acceptor_zone_may_fail{cluster="calm",role="acceptor",id="1",zone_name="b"}'
+        values: '1+0x70'
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: SynodZoneNeeded
+        exp_alerts: []
+      - eval_time: 13m
+        alertname: SynodZoneNeeded
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              cluster: hurt
+              zone_name: a
+            exp_annotations:
+              description: 'For ten minutes, cluster hurt has depended on zone a for its quorum, for its last proposer or learner, or for values that only learners there hold.'
+              runbook: 'docs/run/alerts.md#synodzoneneeded'
+              summary: 'Cluster hurt would not survive the loss of zone a'
+
+  # SynodJournalFull, growing: both journals gain a byte each second, but only one cannot be trimmed.
+  - interval: 15s
+    input_series:
+      - series: 'synod_acceptor_journal_bytes{cluster="hurt",role="acceptor",id="1"}'
+        values: '0+15x70'
+      - series: 'synod_acceptor_journal_bytes_max{cluster="hurt",role="acceptor",id="1"}'
+        values: '10000+0x70'
+      - series: 'synod_acceptor_holders_missing{cluster="hurt",role="acceptor",id="1"}'
+        values: '0+0x8 1+0x60'
+      - series: 'synod_acceptor_journal_bytes{cluster="calm",role="acceptor",id="1"}'
+        values: '0+15x70'
+      - series: 'synod_acceptor_journal_bytes_max{cluster="calm",role="acceptor",id="1"}'
+        values: '10000+0x70'
+      - series: 'synod_acceptor_holders_missing{cluster="calm",role="acceptor",id="1"}'
+        values: '0+0x70'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SynodJournalFull
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: SynodJournalFull
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              condition: growing
+              cluster: hurt
+            exp_annotations:
+              description: 'Acceptors of cluster hurt cannot trim, because too few learners run, or none outside one zone. At the present rate, writes to a busy log or store may stop in 1h 10m 0s.'
+              runbook: 'docs/run/alerts.md#synodjournalfull'
+              summary: 'The journals of cluster hurt last for 1h 10m 0s'

@@ -8,6 +8,7 @@ import { progressOf } from '../../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
 import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
 import { without } from '../../../../shared/ops/diagnosis/voters.ts';
+import { describeZone, describeZones } from '../../../../shared/ops/diagnosis/zones.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
 import { whoOf } from '../../../../shared/ops/member.ts';
 import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } from '../../api/members.ts';
@@ -86,9 +87,9 @@ export function standingOf({ diagnosis, overview }: Look): Standing | undefined 
 }
 
 const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };
-const KEEP_ONE_DISK = {
-  en: 'Keep one of the acceptors in --acceptors running with its data: a role that starts asks them where the members are.',
-  zh: '请让 --acceptors 中的一个接受者带着它的数据继续运行：角色启动时会向它们询问成员的位置。',
+const NEEDS_LEARNER = {
+  en: 'A role that starts may now find the acceptors only through a learner. Check that one is ready before you stop the last of those in --acceptors.',
+  zh: '角色启动时可能只能通过学习者找到接受者。停止 --acceptors 中的最后一个接受者之前，请确认有学习者已就绪。',
 };
 
 function changeOf(view: View): ChangeProgress {
@@ -99,7 +100,7 @@ function changeOf(view: View): ChangeProgress {
     `${complete} of ${members.length} acceptors are complete`,
     `${members.length} 个接受者中 ${complete} 个已完成`,
   ];
-  const disks = mayLackFirst(view) ? KEEP_ONE_DISK : KEEP_NO_DISK;
+  const disks = mayLackFirst(view) ? NEEDS_LEARNER : KEEP_NO_DISK;
   return {
     stage,
     verdict:
@@ -143,6 +144,10 @@ function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Tol
         `另一项变更已有投票，尚不确定是否已达成一致：${proposed.zh}。`,
       ),
     ...noticed,
+    ...describeZones(diagnosis.zones.filter(({ risk }) => risk === '')).map((text): Told => ({ health: 'good', text })),
+    ...diagnosis.zones.flatMap((zone): Told[] =>
+      zone.risk === '' ? [] : [{ health: 'warn', text: describeZone(zone) }],
+    ),
     expiring.en !== '' && verdict('warn', `Renew the certificates of ${expiring.en}.`, `请更新${expiring.zh} 的证书。`),
   ].filter((remark) => remark !== false);
 }

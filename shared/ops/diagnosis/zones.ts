@@ -1,0 +1,57 @@
+/** Which zones the cluster could lose now. The acceptors judge that, so that `status`, the console and the alert agree. */
+import type { ClusterMembers } from '../../membership/member-list.ts';
+import { readMembers } from '../../wire/codec/members.ts';
+import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
+import { text } from '../language.ts';
+import type { Text } from '../language.ts';
+import { answering, heardBy } from '../member.ts';
+import type { Member } from '../member.ts';
+
+/** With fewer zones than this, one of them always has half of the acceptors, and nobody expects to survive its loss. */
+const ZONES_FOR_SURVIVAL = 3;
+
+const RISKS: Readonly<Record<string, Text>> = {
+  quorum: text('no quorum would be left', '将没有法定人数'),
+  proposer: text('no proposer would be left', '将没有提议者'),
+  learner: text('no learner would be left', '将没有学习者'),
+  data: text('only its learners hold some values', '有些值只在它的学习者上'),
+};
+
+/** The newest list of members that an acceptor shows; undefined if none is chosen. */
+export function findList(members: readonly Member[]): ClusterMembers | undefined {
+  const lists = answering('acceptor', members).flatMap(({ said }) => said.status.members ?? []);
+  const newest = lists.sort((a, b) => b.number - a.number)[0];
+  return newest === undefined || newest.number === 0 ? undefined : readMembers(newest);
+}
+
+/** An acceptor that is cut off from some members sees too many risks, so the one that hears the most is believed. */
+export function findZones(members: readonly Member[]): readonly ZoneStatus[] {
+  const reports = answering('acceptor', members).map(({ said }) => ({
+    zones: said.status.zones,
+    heard: (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => heardBy(said, role)).length,
+  }));
+  return reports.filter(({ zones }) => zones.length > 0).sort((a, b) => b.heard - a.heard)[0]?.zones ?? [];
+}
+
+/** The zones that may not fail, in a cluster that has enough zones to lose any one. */
+export function listNeededZones(zones: readonly ZoneStatus[]): ZoneStatus[] {
+  return zones.length < ZONES_FOR_SURVIVAL ? [] : zones.filter(({ risk }) => risk !== '');
+}
+
+/** `zone east may not fail: no quorum would be left` */
+export function describeZone({ name, risk }: ZoneStatus): Text {
+  if (risk === '') return text(`zone ${name} may fail`, `可用区 ${name} 可以失效`);
+  const why = RISKS[risk] ?? text(risk);
+  return text(`zone ${name} may not fail: ${why.en}`, `可用区 ${name} 不能失效：${why.zh}`);
+}
+
+/** One line for all zones that may fail, and one for each that may not. */
+export function describeZones(zones: readonly ZoneStatus[]): Text[] {
+  const names = zones.flatMap(({ name, risk }) => (risk === '' ? name : []));
+  const several = text(
+    `any one of zones ${names.join(', ')} may fail`,
+    `可用区 ${names.join('、')} 中任意一个可以失效`,
+  );
+  const others = zones.filter(({ risk }) => names.length < 2 || risk !== '').map(describeZone);
+  return names.length < 2 ? others : [several, ...others];
+}
