@@ -1,26 +1,31 @@
 #!/bin/sh
 # Brings a cluster up with TLS, with an acceptor, a proposer and a learner on each machine (docs/run/deploy.md). It can be run again, which
-# also renews certificates, and with --restart rolls a new build or new settings through the machines.
+# also renews certificates and adds new hosts, and with --restart rolls a new build or new settings through the machines.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
-node='' restart=''
+node='' restart='' witnesses=''
 while :; do
   case ${1:-} in
     --node) node=--node ;;
     --restart) restart=yes ;;
+    --witness)
+      witnesses="$witnesses ${2:?--witness needs a host}"
+      shift
+      ;;
     *) break ;;
   esac
   shift
 done
-if [ $# -lt 4 ]; then
+if [ $# -lt 2 ]; then
   cat >&2 <<TEXT
-Usage: up.sh [--node] [--restart] DIR HOST HOST HOST…
+Usage: up.sh [--node] [--restart] [--witness [ZONE=]HOST] DIR [ZONE=]HOST…
 
   --node     on new machines, run the three roles in one process
   --restart  then restart one machine at a time, so that it runs its new build or settings
+  --witness  a machine with only an acceptor (docs/run/zones.md)
   DIR        a folder on this machine, for the record of the cluster and its keys
-  HOST       a name or an IPv4 address, by which the machines reach one another and ssh reaches them; always in the same order
+  HOST       a name or an IPv4 address, by which the machines reach one another and ssh reaches them. Name all; new ones are added
 
 Each machine needs Synod in /opt/synod, Node in /usr/bin, and sudo without a password.
 TEXT
@@ -29,22 +34,18 @@ fi
 dir=$1
 shift
 
-list() {
-  port=$1 id=0
-  shift
-  for host; do
-    id=$((id + 1))
-    printf '%s=%s:%s\n' "$id" "$host" "$port"
-  done | paste -s -d, -
-}
-init() { node "$here/../../bin/synodctl.mjs" init --dir "$dir" "$@"; }
+synodctl() { node "$here/../../bin/synodctl.mjs" "$@"; }
+# Each line of hosts.txt has a host, the word "member" or "joining", and the directories of its members.
+hosts_in() { [ ! -f "$dir/hosts.txt" ] || awk -v state="$1" '$2 ~ state { print $1 }' "$dir/hosts.txt"; }
+directories_of() { awk -v host="$1" '$1 == host { $1 = $2 = ""; print }' "$dir/hosts.txt"; }
+is_new() { ! hosts_in . | grep -qixF "${1#*=}"; }
 
 # Prints what the members report, or nothing if the cluster is new or stopped.
 report() (
   [ -f "$dir/connect.sh" ] || return 0
   # shellcheck source=/dev/null
   . "$dir/connect.sh"
-  node "$here/../../bin/synodctl.mjs" status --json 2>/dev/null || true
+  synodctl status --json 2>/dev/null || true
 )
 
 protocol=$(node "$here/../../bin/synod.mjs" --protocol)
@@ -69,7 +70,8 @@ wait_until_ready() {
 }
 
 check_running_members
-for host; do
+for host in "$@" $witnesses; do
+  host=${host#*=}
   # Releases up to 0.3.0 do not know the flag, and exit with code 78.
   installed=$(ssh "$host" 'node /opt/synod/bin/synod.mjs --protocol 2>/dev/null || { [ $? = 78 ] && echo 0; }') || {
     echo "up.sh: node /opt/synod/bin/synod.mjs does not run on $host" >&2
@@ -81,25 +83,37 @@ for host; do
   }
 done
 
-init --acceptors "$(list 7101 "$@")" --proposers "$(list 7201 "$@")" --learners "$(list 7301 "$@")" --no-wait
-id=0
-for host; do
-  id=$((id + 1))
-  tar -C "$dir" -cf - "acceptor-$id" "proposer-$id" "learner-$id" | ssh "$host" sudo /opt/synod/deploy/systemd/install.sh $node
+# The lists below are split at spaces on purpose: hosts, zones and the names of directories have none.
+if grep -qs '"isFinished"' "$dir/init.json" && [ -f "$dir/hosts.txt" ]; then
+  new=''
+  for host; do if is_new "$host"; then new="$new $host"; fi; done
+  for host in $witnesses; do if is_new "$host"; then new="$new --witness $host"; fi; done
+  # shellcheck disable=SC2086
+  [ -z "$new" ] || synodctl host add --dir "$dir" --no-wait $new
+fi
+for host in $witnesses; do set -- "$@" --witness "$host"; done
+synodctl init --dir "$dir" --no-wait "$@"
+for host in $(hosts_in .); do
+  directories=$(directories_of "$host")
+  case $directories in *learner*) shape=$node ;; *) shape='' ;; esac
+  # shellcheck disable=SC2086
+  tar -C "$dir" -cf - $directories | ssh "$host" sudo /opt/synod/deploy/systemd/install.sh $shape
 done
-init
+synodctl init --dir "$dir"
+joining=$(hosts_in joining)
+# shellcheck disable=SC2086
+[ -z "$joining" ] || synodctl host add --dir "$dir" --yes $joining
 [ -n "$restart" ] || exit 0
 
 # The first check has heard no member if the operator's certificate had expired. It is renewed now.
 check_running_members
-id=0
-for host; do
-  id=$((id + 1))
+for host in $(hosts_in .); do
   wait_until_ready
   echo "Restarting $host."
+  units=$(for name in $(directories_of "$host"); do echo "synod-${name%-*}@${name#*-}" "synod-node@${name#*-}"; done)
   # This restarts only the units that run, so the machine keeps its shape.
-  # shellcheck disable=SC2029
-  ssh "$host" sudo systemctl try-restart "synod-acceptor@$id" "synod-proposer@$id" "synod-learner@$id" "synod-node@$id"
+  # shellcheck disable=SC2029,SC2046,SC2086
+  ssh "$host" sudo systemctl try-restart $(printf '%s\n' $units | sort -u)
 done
 wait_until_ready
 echo 'All machines are restarted.'

@@ -40,6 +40,7 @@ import { EXIT, EXIT_HELP, PartialError, errorLine, exitCodeOf, nothingDone } fro
 import type { Io } from './io.ts';
 import { backupCommands } from './program-backup.ts';
 import { changeCommands } from './program-change.ts';
+import { hostCommands } from './program-hosts.ts';
 import { initCommand } from './program-init.ts';
 import { givenTo, storeCommands } from './program-store.ts';
 import type { Add } from './program-store.ts';
@@ -130,6 +131,7 @@ export function programOf(io: Io, done: (code: number) => void): Command {
   changeCommands(program, quorumCommand(program, add, io, done), add, (command, action) =>
     clusterOptions(command).action(cluster(action)),
   );
+  hostCommands(program, add, io, done, clusterOptions);
   initCommand(program, add, io, done);
   certCommands(program, add, io, done);
   completionCommand(program, add, io);

@@ -111,7 +111,7 @@ function wordsFor(own: Own, refusal: Refusal): Words {
     case 'too-few-learners':
       return {
         cause: `waiting until a majority of its learners (${list(refusal.recorded)}) confirms that this disk is no older copy. Missing: ${list(refusal.missing)}`,
-        advice: `Start such a learner, on an empty disk if need be, or run synodctl learner forget ${list(refusal.missing.slice(0, 1))}`,
+        advice: `Start such a learner, on an empty disk if need be, or run synodctl learner forget ${list(refusal.missing.slice(0, 1))}; for a whole zone, synodctl zone lost`,
       };
     case 'overtaken':
       return {

@@ -62,10 +62,13 @@ export class Sites {
    * Creates the cluster, and waits until it is ready. `flags` are those of `synodctl init`; by default each host gets all three
    * roles. `start` may give roles processes of their own.
    */
-  async init(flags = this.#allRolesEverywhere(), start = (host: Host): void => host.start()): Promise<void> {
-    await this.#synodctlOrThrow('init', '--dir', this.dir, ...flags, '--no-wait');
+  async init(
+    flags = this.#hosts.map(({ address }) => address),
+    start = (host: Host): void => host.start(),
+  ): Promise<void> {
+    await this.synodctlOrThrow('init', '--dir', this.dir, ...flags, '--no-wait');
     for (const host of this.#hosts) if (host.roles.length > 0) start(host);
-    await this.#synodctlOrThrow('init', '--dir', this.dir);
+    await this.synodctlOrThrow('init', '--dir', this.dir);
     await this.waitUntilReady();
   }
 
@@ -134,13 +137,10 @@ export class Sites {
     }
   }
 
-  #allRolesEverywhere(): string[] {
-    const list = (port: number): string => this.#hosts.map(({ id, address }) => `${id}=${address}:${port}`).join();
-    return ['--acceptors', list(7101), '--proposers', list(7201), '--learners', list(7301)];
-  }
-
-  async #synodctlOrThrow(...args: readonly string[]): Promise<void> {
+  /** Returns what `synodctl` prints. */
+  async synodctlOrThrow(...args: readonly string[]): Promise<string> {
     const { code, out, err } = await this.synodctl(...args);
     if (code !== 0) throw new Error(`synodctl ${args.join(' ')}: ${out}${err}`);
+    return out;
   }
 }

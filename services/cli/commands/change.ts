@@ -56,6 +56,31 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
   if (json) io.out(JSON.stringify('successor' in plan ? plannedJson(plan) : { stage: 'found', configuration: plan }));
   else for (const line of 'successor' in plan ? planLines(plan) : foundLines(plan, wish)) io.out(showLine(line));
   if (options.dryRun === true) return OK;
+  await carryOut(plan, acceptors, options, context);
+  return OK;
+}
+
+/** The step of a change of hosts. That change has been shown and confirmed, so only warnings and progress are printed. */
+export async function changeAcceptors(
+  wish: Wish,
+  { force }: { readonly force: boolean },
+  context: Context,
+): Promise<void> {
+  const { io, json } = context;
+  const acceptors = acceptorsOf(context, io.signal);
+  const planned = await acceptors.plan(wish);
+  const plan = 'successor' in planned ? await examined(planned, context) : planned;
+  if ('successor' in plan && !json) for (const warning of warningsOf(plan)) io.out(showLine(`Warning: ${warning}`));
+  await carryOut(plan, acceptors, { yes: true, force }, context);
+}
+
+async function carryOut(
+  plan: Plan | Configuration,
+  acceptors: Acceptors,
+  options: ChangeOptions,
+  context: Context,
+): Promise<void> {
+  const { io } = context;
   const chosen = 'successor' in plan ? await agree(plan, acceptors, options, context) : plan;
   try {
     await acceptors.done(chosen, teller(chosen, options, context));
@@ -68,7 +93,6 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
       { number: chosen.number },
     );
   }
-  return OK;
 }
 
 export async function configurationHistory(context: Context): Promise<number> {

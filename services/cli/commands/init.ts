@@ -19,7 +19,8 @@ import type { Files } from '../../../shared/ops/cert/keys.ts';
 import { idFormOf } from '../../../shared/ops/cert/provide.ts';
 import { adoptRestored } from '../../../shared/ops/directory/changes.ts';
 import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
-import { settle } from '../../../shared/ops/directory/founding.ts';
+import { settle, settleHosts } from '../../../shared/ops/directory/founding.ts';
+import { parseHosts } from '../../../shared/ops/directory/hosts.ts';
 import { OPERATOR, certifySite, chooseRecord } from '../../../shared/ops/directory/site.ts';
 import type { Site } from '../../../shared/ops/directory/site.ts';
 import { EXIT } from '../exit.ts';
@@ -29,6 +30,7 @@ import type { Io } from '../io.ts';
 export interface InitOptions {
   readonly dir?: string;
   readonly secret?: string;
+  readonly witness?: readonly string[];
   readonly acceptors?: string;
   readonly proposers?: string;
   readonly learners?: string;
@@ -41,7 +43,7 @@ export interface InitOptions {
   readonly wait: boolean;
 }
 
-export async function init(options: InitOptions, io: Io): Promise<number> {
+export async function init(hosts: readonly string[], options: InitOptions, io: Io): Promise<number> {
   if (!/^[a-z0-9][a-z0-9_-]{0,39}$/.test(options.name))
     throw new UsageError(
       `--name must be 1 to 40 small letters, digits, dashes or underscores, not ${JSON.stringify(options.name)}`,
@@ -49,11 +51,20 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   const say = (line: string): void => {
     io.out(showLine(line));
   };
+  const named = parseHosts(hosts, options.witness);
+  if (named.length > 0 && (options.secret ?? options.acceptors ?? options.proposers ?? options.learners) !== undefined)
+    throw new UsageError(
+      'name either hosts, or the members of each role with --acceptors, --proposers and --learners; --secret takes neither hosts nor a witness',
+    );
   const site = await siteOf(options, io);
   const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
   // Compose passes a variable that is not set as an empty text.
   const record = chooseRecord(site, { name: options.name, cluster: given === '' ? undefined : given });
-  await (site instanceof ClusterDirectory ? settle(site, record, options) : site.save(record));
+  await (site instanceof ClusterDirectory
+    ? named.length > 0
+      ? settleHosts(site, record, named)
+      : settle(site, record, options)
+    : site.save(record));
   const { cluster } = record;
   say(`The id of the cluster is ${cluster}.`);
   for (const warning of learnerWarnings(site)) say(warning);

@@ -18,9 +18,14 @@ import { connect } from '../../rpc/connection.ts';
 import type { Method } from '../../rpc/methods.ts';
 import { secretFor } from '../../rpc/keyring.ts';
 import { readConfiguration, readHistory, writeConfiguration } from '../../wire/codec/configuration.ts';
+import { readMembers, writeListedMember, writeMemberName } from '../../wire/codec/members.ts';
 import { readStanding } from '../../wire/codec/succession.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
+import type { ChangeMembersResponse } from '../../wire/gen/synod/v1/configuration_service.ts';
+import { Needed } from '../../wire/gen/synod/v1/members.ts';
+import { NO_MEMBERS } from '../../membership/member-list.ts';
+import type { ClusterMembers, MembersChange } from '../../membership/member-list.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 import type { Holding } from '../diagnosis/durability.ts';
@@ -77,10 +82,13 @@ interface Answer {
   readonly standing: Standing;
   readonly others: readonly Standing[];
   readonly proposed: Configuration | undefined;
+  readonly members: ClusterMembers;
 }
 
 /** A view, and who answered where. */
 export interface Seen extends View {
+  /** The newest list of members that an acceptor shows. */
+  readonly members: ClusterMembers;
   readonly answers: readonly Pick<Answer, 'address' | 'standing'>[];
   /** All that know a configuration answered at guessed addresses. */
   readonly isGuessed: boolean;
@@ -156,6 +164,21 @@ export class Acceptors {
     }
   }
 
+  /** Has a list of members with this change chosen (R18). `needed` says what the learners that stay must hold. */
+  changeMembers(
+    { add = [], remove = [], leaderZone }: Omit<MembersChange, 'drop'>,
+    needed: Needed = Needed.NEEDED_UNSPECIFIED,
+  ): Promise<ChangeMembersResponse> {
+    const request = {
+      header: clientHeader(),
+      add: add.map(writeListedMember),
+      remove: remove.map(writeMemberName),
+      leaderZone,
+      needed,
+    };
+    return this.#askMember(Service.changeMembers, request, DEFAULT_TIMING.idleMs);
+  }
+
   /** Waits, as long as it takes, until no earlier disk is needed any more. Rejects if no acceptor answers for `timeoutMs`. */
   async done(chosen: Configuration, onProgress?: OnProgress): Promise<void> {
     let heardAt = performance.now();
@@ -186,7 +209,7 @@ export class Acceptors {
     throw new SynodError('UNAVAILABLE', `no member of configuration ${chosen.number} answers`);
   }
 
-  /** Asks one member after the other, until one answers or refuses for good. Plan and Change may be sent again. */
+  /** Asks one member after the other, until one answers or refuses for good. Each of these requests may be sent again. */
   async #askMember<Req, Res>(method: Method<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     let last: ClientError | undefined;
     for (const address of this.#membersToAsk(await this.look())) {
@@ -258,6 +281,7 @@ export class Acceptors {
       standing: readStanding(got.standing),
       others: got.others.map(readStanding),
       proposed: got.proposed === undefined ? undefined : readConfiguration(got.proposed),
+      members: got.members === undefined ? NO_MEMBERS : readMembers(got.members),
     };
   }
 
@@ -319,6 +343,7 @@ function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen
   const all = [...heard.flatMap(({ others }) => others), ...heard.map(({ standing }) => standing)];
   return {
     history: best.history,
+    members: [best, ...answers].map(({ members }) => members).reduce((a, b) => (b.number > a.number ? b : a)),
     present,
     standings: [...new Map(all.map((standing) => [standing.disk, standing])).values()],
     proposed: answers.find(({ proposed }) => proposed?.previous === present.id)?.proposed,

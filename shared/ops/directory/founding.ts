@@ -10,7 +10,9 @@ import { revokedLines } from '../cert/keys.ts';
 import { textIn } from '../cert/read.ts';
 import { UsageError } from '../usage.ts';
 import type { ClusterDirectory } from './directory.ts';
-import { formatMembers, learnersBeside, nameOf, parseMembers, variableOf } from './members.ts';
+import { groupByHost, placeMembers } from './hosts.ts';
+import type { NamedHost } from './hosts.ts';
+import { formatMembers, hostOf, learnersBeside, nameOf, parseMembers, variableOf } from './members.ts';
 import { isBound } from './record.ts';
 import type { ClusterRecord, Founders, Member } from './record.ts';
 import { repairAcceptors } from './upgrade/old-records.ts';
@@ -47,6 +49,41 @@ export async function settle(directory: ClusterDirectory, record: ClusterRecord,
   }
   await retireAbsent(directory, present, members);
   directory.save({ ...record, founders, members });
+}
+
+/** The same for hosts. A new cluster numbers them from 1. Once disks are bound, they must be its present hosts, and may only get other zones. */
+export async function settleHosts(
+  directory: ClusterDirectory,
+  record: ClusterRecord,
+  named: readonly NamedHost[],
+): Promise<void> {
+  const present = await presentMembers(directory);
+  // The directory of a cluster whose record is lost, or that was restored, has members whose ids need not count from 1.
+  const known = [...groupByHost(present).keys()];
+  const [added, missing] = [
+    named.find(({ host }) => !known.includes(host)),
+    known.find((host) => !named.some((each) => each.host === host)),
+  ];
+  if (added === undefined && missing === undefined && (isBound(record) || record.isAdopted))
+    await settle(directory, record);
+  else if (isBound(record)) {
+    const remedy =
+      added === undefined
+        ? `${missing ?? ''} is not named: name it, or remove it with synodctl host remove`
+        : `${added.host} is none of them: add it with synodctl host add`;
+    throw new SynodError('FAILED_PRECONDITION', `the cluster has the hosts ${known.join(', ')}, and ${remedy}`);
+  } else {
+    if (named.every(({ roles }) => !roles.includes('learner')))
+      throw new UsageError('name at least one host that is no witness');
+    const placed = named.flatMap((host, at) => placeMembers(host, at + 1, []));
+    const [acceptors = '', proposers = '', learners = ''] = ROLES.map((role) => formatMembers(role, placed));
+    await settle(directory, record, { acceptors, proposers, learners });
+  }
+  const members = directory.members.map((member) => {
+    const zone = named.find(({ host }) => host === hostOf(member))?.zone;
+    return zone === undefined ? member : { ...member, zone };
+  });
+  directory.save({ ...(directory.record as ClusterRecord), members });
 }
 
 function requireAcceptorCount(count: number): void {

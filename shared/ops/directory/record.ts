@@ -12,6 +12,8 @@ const member = z.object({
   id: z.int().positive(),
   address: z.string(),
   zone: z.string().optional(),
+  /** `host add` has written its directory, and has not finished yet. */
+  isJoining: z.literal(true).optional(),
 });
 
 export const clusterRecord = z.object({

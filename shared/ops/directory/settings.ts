@@ -1,4 +1,4 @@
-/** The texts of `cluster.env`, of each `member.env` and of `connect.sh`. */
+/** The texts of `cluster.env`, of each `member.env`, of `connect.sh` and of `hosts.txt`. */
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -7,7 +7,8 @@ import { isLoopback } from '../../rpc/loopback.ts';
 import type { Files } from '../cert/keys.ts';
 import { shellText } from '../text.ts';
 import { UsageError } from '../usage.ts';
-import { hostOf, nameOf } from './members.ts';
+import { formatHosts } from './hosts.ts';
+import { formatMembers, hostOf, nameOf } from './members.ts';
 import type { Member } from './record.ts';
 import { OPERATOR } from './site.ts';
 import type { Settings } from './site.ts';
@@ -41,6 +42,9 @@ export function deriveFiles(dir: string, shared: string, members: readonly Membe
     const store = placeStore(member, members, settings);
     if (store !== undefined) stores.push(store.SYNOD_ETCD_URL);
     files[join(nameOf(member), 'member.env')] = withSettings(HEAD + shared.replace(/^#.*\n/gm, ''), {
+      // `SYNOD_ACCEPTORS` keeps naming the founders. Once those are gone, a member finds their successors through these learners.
+      SYNOD_PROPOSERS: formatMembers('proposer', members),
+      SYNOD_LEARNERS: formatMembers('learner', members),
       SYNOD_ID: String(member.id),
       SYNOD_LISTEN: member.address.replace(/^.*(?=:)/, listenHost(member)),
       ...(member.zone !== undefined && { SYNOD_ZONE: member.zone }),
@@ -69,7 +73,7 @@ export function deriveFiles(dir: string, shared: string, members: readonly Membe
     ETCDCTL_CERT: at('client', 'tls.crt'),
     ETCDCTL_KEY: at('client', 'tls.key'),
   }).map(([name, value]) => (value === undefined ? `unset ${name}\n` : `export ${name}=${shellText(value)}\n`));
-  return { ...files, 'connect.sh': HEAD + forShell.join('') };
+  return { ...files, 'connect.sh': HEAD + forShell.join(''), 'hosts.txt': formatHosts(members) };
 }
 
 /** A member with a host name listens on all addresses, because on Debian a machine's own name stands for a loopback address. */

@@ -1,0 +1,141 @@
+/** `synodctl host add|replace|remove|list`: changes all roles of a machine at once. */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { isSameMember } from '../../../shared/membership/member-list.ts';
+import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
+import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
+import { revokedMembers } from '../../../shared/ops/directory/founding.ts';
+import { groupByHost, parseHosts, placeMembers } from '../../../shared/ops/directory/hosts.ts';
+import type { NamedHost } from '../../../shared/ops/directory/hosts.ts';
+import type { Member } from '../../../shared/ops/directory/record.ts';
+import { gather } from '../../../shared/ops/gather.ts';
+import { isReady } from '../../../shared/ops/member.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { showLine } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { OK } from '../context.ts';
+import { openCluster } from '../hosts/cluster.ts';
+import type { Cluster } from '../hosts/cluster.ts';
+import { describeSurvival, judgeLayout, readLayout } from '../hosts/layout.ts';
+import type { Layout } from '../hosts/layout.ts';
+import { changeHosts } from '../hosts/run.ts';
+import type { HostOptions } from '../hosts/run.ts';
+import { listNames } from '../hosts/steps.ts';
+import type { Io } from '../io.ts';
+
+/** The hosts of a cluster. The directory may have more members than the cluster while a change is not finished. */
+class Hosts {
+  readonly cluster: Cluster;
+  readonly layout: Layout;
+  readonly #known: readonly Member[];
+  readonly #isRevoked: (member: Member) => boolean;
+  #lastId: number;
+
+  static async read(options: HostOptions, io: Io): Promise<Hosts> {
+    const cluster = await openCluster(options, io);
+    const isRevoked = cluster.directory === undefined ? () => false : await revokedMembers(cluster.directory);
+    return new Hosts(cluster, await cluster.acceptors.look(), isRevoked);
+  }
+
+  constructor(cluster: Cluster, seen: Seen, isRevoked: (member: Member) => boolean) {
+    this.#isRevoked = isRevoked;
+    this.cluster = cluster;
+    this.layout = readLayout(seen);
+    const recorded = cluster.directory?.members ?? [];
+    this.#known = [
+      ...recorded,
+      ...this.layout.members.filter((member) => !recorded.some((each) => isSameMember(each, member))),
+    ];
+    // The certificates of a removed id are revoked for good, so no id is used twice.
+    const acceptors = seen.history.flatMap(({ members }) => members.map(({ acceptor }) => acceptor));
+    this.#lastId = Math.max(...acceptors, ...[...this.#known, ...seen.members.removed].map(({ id }) => id));
+  }
+
+  find(host: string): Member[] {
+    return groupByHost(this.#known).get(host) ?? [];
+  }
+
+  require(host: string): Member[] {
+    const members = this.find(host);
+    if (members.length > 0) return members;
+    const hosts = [...groupByHost(this.#known).keys()].join(', ');
+    throw new SynodError(
+      'NOT_FOUND',
+      `no member runs on ${host}; it may have been removed already. The hosts are ${hosts}`,
+    );
+  }
+
+  /** The members of a host that is to be added. One that an earlier call has begun to add keeps those that it got then. */
+  place(named: NamedHost): Member[] {
+    const members = this.find(named.host);
+    while (members.length === 0) {
+      const placed = placeMembers(named, ++this.#lastId, this.layout.members);
+      if (!placed.some(this.#isRevoked)) return placed;
+    }
+    const other = members.find(({ zone }) => zone !== (named.zone ?? zone));
+    if (other !== undefined)
+      throw new SynodError(
+        'ALREADY_EXISTS',
+        `${named.host} has ${listNames(members)} already, in ${other.zone === undefined ? 'no zone' : `zone ${other.zone}`}. To change its zone, see docs/run/zones.md`,
+      );
+    return members;
+  }
+}
+
+export async function addHosts(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
+  const named = parseHosts(args, options.witness);
+  if (named.length === 0) throw new UsageError('name at least one HOST or ZONE=HOST');
+  const hosts = await Hosts.read(options, io);
+  return changeHosts(hosts.cluster, hosts.layout, { add: named.flatMap((each) => hosts.place(each)) }, options);
+}
+
+export async function removeHosts(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
+  const named = parseHosts(args);
+  const hosts = await Hosts.read(options, io);
+  return changeHosts(
+    hosts.cluster,
+    hosts.layout,
+    { remove: named.flatMap(({ host }) => hosts.require(host)) },
+    options,
+  );
+}
+
+/** The new host gets the roles of the old one, and its zone unless it names another. Without a new host, the old one has lost its disks. */
+export async function replaceHost(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
+  const [old, next] = parseHosts(args[0] === args[1] ? args.slice(0, 1) : args) as [NamedHost, NamedHost?];
+  const hosts = await Hosts.read(options, io);
+  if (next === undefined) return changeHosts(hosts.cluster, hosts.layout, { renew: hosts.require(old.host) }, options);
+  const isBegun = hosts.find(next.host).length > 0;
+  const remove = isBegun ? hosts.find(old.host) : hosts.require(old.host);
+  const roles = [...new Set(remove.map(({ role }) => role))];
+  const add = hosts.place({ host: next.host, zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone), roles });
+  return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
+}
+
+export async function listHosts(options: HostOptions, io: Io): Promise<number> {
+  const { cluster, layout } = await Hosts.read(options, io);
+  const { members } = diagnose({ members: await gather(cluster.context, { all: false, logsMax: 0 }) });
+  const isMemberReady = ({ role, id }: Member): boolean =>
+    members.some(
+      ({ place, id: own, said }) => place.role === role && own === id && typeof said !== 'string' && isReady(said),
+    );
+  const joining = (cluster.directory?.members ?? []).filter(
+    (member) => !layout.members.some((each) => isSameMember(each, member)),
+  );
+  const rows = Array.from(groupByHost([...layout.members, ...joining]), ([host, own]) => {
+    const unready = own.filter((member) => !isMemberReady(member));
+    const state = own.some((member) => joining.includes(member))
+      ? 'change not finished'
+      : unready.length === 0
+        ? 'ready'
+        : `not ready: ${listNames(unready)}`;
+    return { host, zone: own[0]?.zone ?? null, members: own, state };
+  });
+  if (cluster.context.json) for (const row of rows) io.out(JSON.stringify(row));
+  else {
+    const cells = rows.map(({ host, zone, members: own, state }) => [host, zone ?? '–', listNames(own), state]);
+    for (const line of table(['host', 'zone', 'members', 'state'], cells)) io.out(line);
+    io.out('');
+    io.out(showLine(`While all run, the cluster survives ${describeSurvival(judgeLayout(layout))}.`));
+  }
+  return OK;
+}

@@ -1,0 +1,86 @@
+/** `synodctl zone lost` and `zone prefer`. */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { isSameMember } from '../../../shared/membership/member-list.ts';
+import { listZones } from '../../../shared/membership/zones.ts';
+import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
+import type { Member } from '../../../shared/ops/directory/record.ts';
+import { gather } from '../../../shared/ops/gather.ts';
+import { showLine } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { OK } from '../context.ts';
+import { openCluster } from '../hosts/cluster.ts';
+import type { Cluster, ClusterOptions } from '../hosts/cluster.ts';
+import { idsIn, readLayout } from '../hosts/layout.ts';
+import { changeHosts } from '../hosts/run.ts';
+import type { HostOptions } from '../hosts/run.ts';
+import { listNames } from '../hosts/steps.ts';
+import type { Io } from '../io.ts';
+
+export async function loseZone(zone: string, options: HostOptions, io: Io): Promise<number> {
+  const cluster = await openCluster(options, io);
+  const seen = await cluster.acceptors.look();
+  const layout = readLayout(seen);
+  // After a crash, the directory may still have members that have left the cluster.
+  const left = cluster.directory?.members.filter(
+    (member) => !layout.members.some((each) => isSameMember(each, member)),
+  );
+  const lost = [...layout.members, ...(left ?? [])].filter((member) => member.zone === zone);
+  if (lost.length === 0) throw unknownZone(zone, seen, 'has no member; it may have been declared lost already');
+  await requireSilent(zone, lost, cluster);
+  const others = idsIn(layout.members, 'acceptor').filter((id) => !idsIn(lost, 'acceptor').includes(id));
+  const kept = lost.filter(({ role }) => role === 'acceptor').slice(0, Math.max(0, ACCEPTORS_MIN - others.length));
+  const remove = lost.filter((member) => !kept.includes(member));
+  if (kept.length > 0)
+    io.err(
+      showLine(
+        `A cluster has at least ${String(ACCEPTORS_MIN)} acceptors, so ${listNames(kept)} stays, although it is gone. Until you have added a host and removed this one, the cluster survives no further loss.`,
+      ),
+    );
+  return changeHosts(cluster, layout, { remove, isLost: true }, options);
+}
+
+/** A typing error must not remove the zone that is left. */
+async function requireSilent(zone: string, lost: readonly Member[], { context }: Cluster): Promise<void> {
+  const answers = await gather(context, { all: false, logsMax: 0 });
+  const running = lost.filter(({ role, id }) =>
+    answers.some(
+      ({ place, id: own, said, standby }) =>
+        place.role === role && own === id && typeof said !== 'string' && standby === undefined,
+    ),
+  );
+  if (running.length > 0)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `zone ${zone} is not lost: ${listNames(running)} answered. To take hosts out that still run, use synodctl host remove`,
+    );
+}
+
+export async function preferZone(
+  zone: string | undefined,
+  options: ClusterOptions & { readonly none?: boolean },
+  io: Io,
+): Promise<number> {
+  if ((zone === undefined) !== (options.none === true)) throw new UsageError('give either a ZONE or --none');
+  const { acceptors, context } = await openCluster(options, io);
+  const seen = await acceptors.look();
+  if (zone !== undefined && !seen.members.members.some((member) => member.role === 'proposer' && member.zone === zone))
+    throw unknownZone(zone, seen, 'has no proposer');
+  io.changing?.();
+  await acceptors.changeMembers({ leaderZone: zone ?? '' });
+  if (context.json) io.out(JSON.stringify({ leaderZone: zone ?? null }));
+  else
+    io.out(
+      zone === undefined
+        ? 'No zone is preferred. Leaders stay where they are.'
+        : `Leaders move to zone ${zone} within seconds, and return there after a failure.`,
+    );
+  return OK;
+}
+
+function unknownZone(zone: string, { members }: Seen, fault: string): SynodError {
+  const zones = listZones(members);
+  const known =
+    zones.length === 0 ? 'No member has a zone: see docs/run/zones.md' : `The zones are ${zones.join(', ')}`;
+  return new SynodError('NOT_FOUND', `zone ${JSON.stringify(zone)} ${fault}. ${known}`);
+}

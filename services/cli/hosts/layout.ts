@@ -1,0 +1,109 @@
+/** Which members a cluster has where, and which losses that layout survives while all of them run. */
+import { ROLES } from '../../../shared/client/local-ports.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { applyChange, findMember, isSameMember, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
+import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
+import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
+import { fewLearnersText } from '../../../shared/ops/configuration/words.ts';
+import { groupByHost } from '../../../shared/ops/directory/hosts.ts';
+import type { Member } from '../../../shared/ops/directory/record.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { countText } from '../../../shared/ops/text.ts';
+import { recommendedLearners, toleratedLosses } from '../../../shared/paxos/quorum/losses.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+
+export interface Layout {
+  /** The address of a member that is found by DNS is empty. */
+  readonly members: readonly Member[];
+  /** The setting of the quorum system. */
+  readonly quorum: string;
+}
+
+export interface Survival {
+  readonly hosts: number;
+  readonly acceptors: number;
+  readonly learners: number;
+  /** How many machines may be lost, whichever they are. */
+  readonly machines: number;
+  /** The zones of which any one may be lost. */
+  readonly zones: readonly string[];
+  readonly warning: string | undefined;
+}
+
+export function readLayout({ present, members: list }: Seen): Layout {
+  const acceptors = present.members.map(({ acceptor: id, address }) => ({ role: 'acceptor', id, address }) as const);
+  const members = [...acceptors, ...list.members.filter(({ role }) => role !== 'acceptor')].map(
+    ({ role, id, address }): Member => {
+      const zone = findMember(list, { role, id })?.zone ?? '';
+      return { role, id, address, ...(zone !== '' && { zone }) };
+    },
+  );
+  return { members, quorum: present.quorum };
+}
+
+export function idsIn(members: readonly Member[], role: Member['role']): number[] {
+  return members.flatMap((member) => (member.role === role ? member.id : [])).sort((a, b) => a - b);
+}
+
+/** Throws FAILED_PRECONDITION if no cluster could run in the new layout. */
+export function changeLayout(
+  before: Layout,
+  {
+    add,
+    remove,
+    quorum = before.quorum,
+  }: { add: readonly Member[]; remove: readonly Member[]; quorum?: string | undefined },
+): Layout {
+  const staying = before.members.filter((member) => ![...add, ...remove].some((each) => isSameMember(each, member)));
+  const members = [...staying, ...add];
+  const acceptors = idsIn(members, 'acceptor').length;
+  const lacking = ROLES.find((role) => idsIn(members, role).length === 0);
+  if (acceptors < ACCEPTORS_MIN || acceptors > ACCEPTORS_MAX)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the cluster would have ${countText(acceptors, 'acceptor')}, and it needs ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}. To exchange a host, use synodctl host replace`,
+    );
+  if (lacking !== undefined) throw new SynodError('FAILED_PRECONDITION', `the cluster would have no ${lacking} left`);
+  return { members, quorum };
+}
+
+/** Throws INVALID_ARGUMENT if the quorum system does not fit the acceptors. */
+export function judgeLayout({ members, quorum: setting }: Layout): Survival {
+  const [acceptor = [], proposer = [], learner = []] = ROLES.map((role) => idsIn(members, role));
+  const quorum = quorumSystem(setting, acceptor);
+  const add = members.map(({ role, id, address, zone = '' }) => ({ role, id, address, zone, isPinned: false }));
+  const list = applyChange(NO_MEMBERS, { add });
+  const working = { acceptor, proposer, learner, holders: [] };
+  return {
+    hosts: groupByHost(members).size,
+    acceptors: acceptor.length,
+    learners: learner.length,
+    machines: Math.max(0, Math.min(toleratedLosses(quorum), learner.length - 1)),
+    zones: listZones(list).filter((zone) => findZoneRisk(zone, list, { ids: acceptor, quorum }, working) === undefined),
+    warning: learner.length < recommendedLearners(quorum) ? fewLearnersText(quorum, learner.length) : undefined,
+  };
+}
+
+export function describeSurvival({ machines, zones }: Survival): string {
+  const losses = [
+    ...(machines > 0 ? [`any ${countText(machines, 'machine')}`] : []),
+    ...(zones.length > 0 ? [`zone ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(zones)}`] : []),
+  ];
+  return losses.length === 0 ? 'no loss for certain' : `the loss of ${losses.join(', or of ')}`;
+}
+
+export function compareLayouts(before: Survival, after: Survival): string[] {
+  const row = (when: string, each: Survival): string[] => [
+    when,
+    ...[each.hosts, each.acceptors, each.learners].map(String),
+    describeSurvival(each),
+  ];
+  return [
+    ...table(
+      ['', 'hosts', 'acceptors', 'learners', 'survives, while all run'],
+      [row('before', before), row('after', after)],
+    ),
+    ...(after.warning === undefined ? [] : [`Warning: ${after.warning}`]),
+  ];
+}

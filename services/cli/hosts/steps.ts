@@ -1,0 +1,145 @@
+/**
+ * Carries a change of hosts out, in an order that never leaves the cluster weaker than it is before or after: new members join and catch
+ * up, old proposers and learners leave, and then the acceptors change in one step. Each step first looks at what is done, so the same
+ * command goes on after a crash.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { idsOf } from '../../../shared/membership/configuration.ts';
+import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
+import type { Member } from '../../../shared/ops/directory/record.ts';
+import { askPlace } from '../../../shared/ops/gather.ts';
+import { numberOf } from '../../../shared/ops/later.ts';
+import { isReady } from '../../../shared/ops/member.ts';
+import type { Said } from '../../../shared/ops/member.ts';
+import { Needed } from '../../../shared/wire/gen/synod/v1/members.ts';
+import { changeAcceptors } from '../commands/change.ts';
+import type { Cluster } from './cluster.ts';
+import { idsIn, readLayout } from './layout.ts';
+
+export interface HostChange {
+  readonly add: readonly Member[];
+  readonly remove: readonly Member[];
+  /** The acceptors that come back on empty disks, under their ids. */
+  readonly renew: readonly Member[];
+  readonly quorum: string | undefined;
+  /** The members that leave are gone already, so it is enough that one learner that stays has each value. */
+  readonly isLost: boolean;
+  readonly force: boolean;
+}
+
+/** Reports that a step is done, or what it waits for. */
+export type Report = (stage: string, text: string) => void;
+
+/** Learners that have just connected or caught up need a moment to report what they hold, so a refused removal is tried this often. */
+const REMOVAL_TRIES = 15;
+
+export class Steps {
+  readonly #cluster: Cluster;
+  readonly #change: HostChange;
+  readonly #report: Report;
+
+  constructor(cluster: Cluster, change: HostChange, report: Report) {
+    this.#cluster = cluster;
+    this.#change = change;
+    this.#report = report;
+  }
+
+  async run(): Promise<void> {
+    const { add, renew } = this.#change;
+    await this.#waitFor([...add, ...renew], () => undefined);
+    await this.#join(add.filter(({ role }) => role !== 'acceptor'));
+    await this.#leave(this.#change.remove.filter(({ role }) => role !== 'acceptor'));
+    await this.#changeAcceptors();
+  }
+
+  async #join(members: readonly Member[]): Promise<void> {
+    if (members.length === 0) return;
+    await this.#cluster.acceptors.changeMembers({
+      add: members.map(({ zone = '', ...member }) => ({ ...member, zone, isPinned: true })),
+    });
+    await this.#waitFor(members, (said) => (isReady(said) ? undefined : whyNotReady(said)));
+    this.#report('joined', `${listNames(members)} joined, and caught up`);
+  }
+
+  async #leave(members: readonly Member[]): Promise<void> {
+    if (members.length === 0) return;
+    const { isLost, force } = this.#change;
+    const needed = force ? Needed.NEEDED_NONE : isLost ? Needed.NEEDED_ONE : Needed.NEEDED_UNSPECIFIED;
+    for (let tries = 1; ; tries++) {
+      try {
+        const { lost, freed, keptBecause } = await this.#cluster.acceptors.changeMembers({ remove: members }, needed);
+        if (freed.length > 0) this.#report('freed', `acceptors ${freed.join(', ')} no longer wait for these learners`);
+        if (keptBecause !== '') throw new SynodError('UNAVAILABLE', keptBecause);
+        for (const line of lost) this.#report('lost', line);
+        return this.#report('removed', `${listNames(members)} left the list of members`);
+      } catch (error) {
+        const mayPass = error instanceof SynodError && ['UNAVAILABLE', 'FAILED_PRECONDITION'].includes(error.code);
+        if (!mayPass || tries === REMOVAL_TRIES) throw error;
+        this.#report('waiting', messageOf(error));
+        await this.#pause();
+      }
+    }
+  }
+
+  async #changeAcceptors(): Promise<void> {
+    const { acceptors, context } = this.#cluster;
+    const { add, remove, renew, quorum, force } = this.#change;
+    const { present } = await acceptors.look();
+    const isMember = (id: number): boolean => idsOf(present).includes(id);
+    const wish = {
+      add: add.flatMap(({ role, id, address }) =>
+        role === 'acceptor' && !isMember(id) ? { acceptor: id, address } : [],
+      ),
+      remove: idsIn(remove, 'acceptor').filter(isMember),
+      replace: idsIn(renew, 'acceptor').map((acceptor) => ({ acceptor })),
+      quorum,
+    };
+    const isNew = wish.add.length + wish.remove.length + wish.replace.length > 0;
+    if (isNew) await changeAcceptors(wish, { force }, context);
+    else await acceptors.done(present);
+    // Once all first acceptors are gone, a role that starts finds the others only through a learner that knows them.
+    const seen = await acceptors.look();
+    const learners = readLayout(seen).members.filter(({ role, address }) => role === 'learner' && address !== '');
+    const lacks = (said: Said): string | undefined =>
+      numberOf(said) >= seen.present.number ? undefined : `it has not heard of configuration ${seen.present.number}`;
+    await this.#waitFor(learners, lacks, 'any');
+    await this.#waitFor(renew, (said) => (isReady(said) ? undefined : whyNotReady(said)));
+  }
+
+  /** Waits until all or any of these members answer, and `whyNot` has nothing against their status. */
+  async #waitFor(
+    members: readonly Member[],
+    whyNot: (said: Said) => string | undefined,
+    which: 'all' | 'any' = 'all',
+  ): Promise<void> {
+    const ask = async ({ role, id, address }: Member): Promise<void> => {
+      const { said, id: own } = await askPlace(
+        { role, id, address, listening: true },
+        { all: false, logsMax: 0 },
+        this.#cluster.context,
+      );
+      const why = typeof said === 'string' ? said : own === id ? whyNot(said) : `${role} ${own} answers at ${address}`;
+      if (why !== undefined) throw new Error(`${role} ${id}: ${why}`);
+    };
+    while (members.length > 0) {
+      const asked = members.map(ask);
+      const failure = await (which === 'any' ? Promise.any(asked) : Promise.all(asked)).then(
+        () => undefined,
+        (error: unknown) => messageOf(error instanceof AggregateError ? error.errors[0] : error),
+      );
+      if (failure === undefined) return;
+      this.#report('waiting', failure);
+      await this.#pause();
+    }
+  }
+
+  #pause(): Promise<void> {
+    return sleep(DEFAULT_TIMING.tickMs, undefined, { signal: this.#cluster.context.io.signal });
+  }
+}
+
+export function listNames(members: readonly Member[]): string {
+  return members.map(({ role, id }) => `${role} ${id}`).join(', ');
+}
