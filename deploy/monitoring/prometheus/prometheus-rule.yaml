@@ -337,6 +337,32 @@ spec:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
             description: "At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their quota of the journal: {{ $value | humanize }}. If this affects too many acceptors, their proposals are refused, and writes to their stores time out."
             runbook: docs/run/alerts.md#synodjournalfull
+        - alert: SynodJournalFull
+          expr: |-
+            min by (cluster) (
+              clamp_min(0.45 * synod_acceptor_journal_bytes_max - synod_acceptor_journal_bytes, 0)
+                / (deriv(synod_acceptor_journal_bytes[15m]) > 0)
+            )
+            and min by (cluster) (synod_acceptor_holders_missing) > 0
+          for: 2m
+          labels:
+            severity: warning
+            condition: growing
+          annotations:
+            summary: The journals of cluster {{ $labels.cluster }} last for {{ $value | humanizeDuration }}
+            description: Acceptors of cluster {{ $labels.cluster }} cannot trim, because too few learners run, or none outside one zone. At the present rate, writes to a busy log or store may stop in {{ $value | humanizeDuration }}.
+            runbook: docs/run/alerts.md#synodjournalfull
+        - alert: SynodZoneNeeded
+          expr: |-
+            max by (cluster, zone_name) (synod_acceptor_zone_may_fail) == 0
+            and on (cluster) count by (cluster) (max by (cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: Cluster {{ $labels.cluster }} would not survive the loss of zone {{ $labels.zone_name }}
+            description: For ten minutes, cluster {{ $labels.cluster }} has depended on zone {{ $labels.zone_name }} for its quorum, for its last proposer or learner, or for values that only learners there hold.
+            runbook: docs/run/alerts.md#synodzoneneeded
         - alert: SynodLearnerDiskNearlyFull
           expr: max by (cluster, id) (synod_learner_disk_nearly_full) > 0
           for: 1m

@@ -48,6 +48,7 @@ rules:
       - statefulsets
     resourceNames:
       - synod-acceptor
+      - synod-learner
     verbs:
       - get
   - apiGroups:
@@ -174,6 +175,8 @@ spec:
           env:
             - name: SYNOD_STATEFULSET
               value: synod-acceptor
+            - name: SYNOD_LEARNERS_STATEFULSET
+              value: synod-learner
             - name: SYNOD_HTTP
               value: 0.0.0.0:8001
             - name: SYNOD_REPLACE_AFTER
