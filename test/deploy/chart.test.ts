@@ -74,8 +74,21 @@ rendering('the chart', () => {
     ['acceptors.replicas=5', 4],
     ['acceptors.replicas=7', 5],
     ['acceptors.replicas=5,learners.replicas=6', 6],
+    ['placement.witnessZone=cloud', 4],
   ])('with %s has %i learners', (value, learners) => {
     expect(statefulSet(chart({ values: [value] }), 'learner').spec!.replicas).toBe(learners);
+  });
+
+  test('gives each member the zone of its node, and keeps all but acceptors out of the zone of a witness', () => {
+    const objects = chart({ values: ['placement.witnessZone=cloud'] });
+    const pods = (['acceptor', 'proposer', 'learner'] as const).map(
+      (role) => statefulSet(objects, role).spec!.template.spec!,
+    );
+    const zone = { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } };
+    for (const { containers } of pods)
+      expect(containers[0]!.env).toContainEqual({ name: 'SYNOD_ZONE', valueFrom: zone });
+    const avoidsWitness = (pod: object) => JSON.stringify(pod).includes('"operator":"NotIn","values":["cloud"]');
+    expect(pods.map(avoidsWitness)).toEqual([false, true, true]);
   });
 
   test('has the rules and the dashboards of deploy/monitoring', () => {
@@ -116,6 +129,8 @@ rendering('the chart', () => {
     ['learners.resources.limits.memory=128Mi', /memory of learners must be at least 512Mi/],
     ['scaler.enabled=false,acceptors.replicas=5', /without the scaler/],
     ['settings.SYNOD_ACCEPTORS=1', /use acceptors.replicas/],
+    ['settings.SYNOD_ZONE=east', /use the label topology.kubernetes.io\/zone/],
+    ['placement.zones=false,placement.witnessZone=cloud', /needs placement.zones/],
     ['tls.issuerRef.name=vault', /needs tls.source=cert-manager/],
     ['tls.source=cert-manager,tls.issuerRef.kind=ClusterIssuer', /tls.issuerRef needs a name/],
     ['backup.enabled=true', /a backup needs a place/],

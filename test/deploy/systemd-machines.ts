@@ -62,7 +62,7 @@ export class SystemdMachines {
     await built();
     const machines = new SystemdMachines(await Machine.start());
     const { machine } = machines;
-    for (const name of ['bin', 'home', 'lib', 'log', 'opt', ...HOSTS.map((host) => `run/${host}`)])
+    for (const name of ['bin', 'home', 'lib', 'log', 'opt', 'run'])
       mkdirSync(machine.path(`/var/${name}`), { recursive: true });
     for (const [name, script] of Object.entries(STAND_INS))
       writeFileSync(machine.path(`/var/bin/${name}`), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
@@ -76,7 +76,7 @@ export class SystemdMachines {
 
   /** Makes a directory the /opt/synod of these machines. */
   async installBuild(directory: string, hosts: readonly string[] = HOSTS): Promise<void> {
-    await this.sh(hosts.map((host) => `ln -sfn ${directory} /var/opt/${host}`).join('\n'));
+    await this.sh(hosts.map((host) => `mkdir -p /var/run/${host}; ln -sfn ${directory} /var/opt/${host}`).join('\n'));
   }
 
   /** Starts a script in the operator's home directory. */
@@ -97,7 +97,7 @@ export class SystemdMachines {
   }
 
   async stopMembers(): Promise<void> {
-    await this.sh(HOSTS.map((host) => `ssh ${host} sudo systemctl stop 'synod-*'`).join('\n'));
+    await this.sh(`for host in $(ls /var/run); do ssh "$host" sudo systemctl stop 'synod-*'; done`);
   }
 
   async stop(): Promise<void> {

@@ -86,6 +86,9 @@ const BACKUP: readonly Step[] = [
   ['nobody', 'backup list $DIR/backup', /store 1 at revision \d+/],
   ['nobody', 'backup verify $DIR/backup', /digest/],
   ['operator', 'backup restore $DIR/backup --into-store before', /1 key/],
+  ['operator', 'backup forget', /backup/],
+  ['operator', 'backup expect', /backup/],
+  ['operator', 'backup forget', /backup/],
 ];
 
 const FAULTS: readonly Step[] = [
@@ -107,6 +110,13 @@ const ACCEPTORS: readonly Step[] = [
   ['operator', 'demo fast --fast', /statements match/],
   ['operator', 'acceptor remove 4 5 --yes', /configuration 4/],
 ];
+
+const HOSTS: readonly Step[] = [
+  ['reader', 'host list', /^127\.0\.0\.1 .* ready$/m],
+  ['operator', 'zone prefer --none', /No zone is preferred/],
+];
+/** These need several machines, so test/sites runs them, also with TLS. */
+const ON_SEVERAL_HOSTS = ['host add', 'host replace', 'host remove', 'zone lost'];
 
 const LOST_LEARNER: readonly Step[] = [['operator', 'learner forget 2 --force', /learner 2 .* is forgotten/]];
 
@@ -206,9 +216,9 @@ test('every command is among the steps', async () => {
   const { out } = await synodctl('nobody', 'completion bash');
   // These two have commands below them, and do something themselves.
   const commands = ['log', 'quorum', ...[...out.matchAll(/'synodctl (.+)'\) commands=''/g)].map(([, words]) => words!)];
-  const steps = [LOGS, MACHINES, STORES, BACKUP, FAULTS, ACCEPTORS, LOST_LEARNER, LOST_ACCEPTOR, OFFLINE].flat();
-  const tried = steps.map(([, line]) => commands.findLast((words) => `${line} `.startsWith(`${words} `)));
-  expect(new Set(tried)).toEqual(new Set(commands));
+  const steps = [LOGS, MACHINES, STORES, BACKUP, FAULTS, ACCEPTORS, HOSTS, LOST_LEARNER, LOST_ACCEPTOR, OFFLINE];
+  const tried = steps.flat().map(([, line]) => commands.findLast((words) => `${line} `.startsWith(`${words} `)));
+  expect(new Set([...tried, ...ON_SEVERAL_HOSTS])).toEqual(new Set(commands));
 });
 
 describe('logs', () => tryAll(LOGS));
@@ -236,6 +246,7 @@ describe('changes of the acceptors', () => {
   beforeAll(() => Promise.all([4, 5].map((id) => harness.cluster.addAcceptor(id))));
   tryAll(ACCEPTORS);
 });
+describe('hosts', () => tryAll(HOSTS));
 describe('a lost learner', () => {
   beforeAll(() => harness.end('learner', 2));
   tryAll(LOST_LEARNER);

@@ -26,6 +26,7 @@ describeWith({ missing: namespacesMissing }, 'two sites and a witness', () => {
   ] as const)
     describeWith({ missing: namespacesMissing }, `when ${lost} fails`, () => {
       let sites: Sites;
+      const gapsMs: number[] = [];
 
       const hostsIn = (site: string) => sites.hosts.filter((host) => host.site === site);
       const idsIn = (site: string) => hostsIn(site).map(({ id }) => id);
@@ -35,10 +36,10 @@ describeWith({ missing: namespacesMissing }, 'two sites and a witness', () => {
       const leaderIsIn = (site: string) =>
         eventually(`${site} leads`, async () => idsIn(site).includes((await store())?.leader ?? 0), undefined, 500);
 
-      function expectShortGap(what: string, sinceMs: number): void {
+      function noteGap(what: string, sinceMs: number): void {
         const gapMs = sites.clients.longestGapMs(sinceMs);
         process.stderr.write(`${lost} ${what}: the longest gap between writes was ${gapMs.toFixed(0)} ms\n`);
-        expect(gapMs).toBeLessThan(GAP_MS_MAX);
+        gapsMs.push(gapMs);
       }
 
       beforeAll(async () => {
@@ -64,7 +65,7 @@ describeWith({ missing: namespacesMissing }, 'two sites and a witness', () => {
         const startMs = performance.now();
         await sites.cutOff(lost);
         await sites.clients.waitForWrites(idsIn(kept));
-        expectShortGap('is cut off', startMs);
+        noteGap('is cut off', startMs);
         await eventually('the other site is needed', async () =>
           (await status()).zones.some(({ name, risk }) => name === kept && risk === 'quorum'),
         );
@@ -84,7 +85,7 @@ describeWith({ missing: namespacesMissing }, 'two sites and a witness', () => {
         await sites.destroy(hostsIn(lost));
         for (const host of hostsIn(kept)) host.resume('learner');
         await sites.clients.waitForWrites(idsIn(kept));
-        expectShortGap('is destroyed', startMs);
+        noteGap('is destroyed', startMs);
       });
 
       test('a surviving acceptor restarts, waits for the lost learners, and goes on once the zone is declared lost', async () => {
@@ -104,6 +105,11 @@ describeWith({ missing: namespacesMissing }, 'two sites and a witness', () => {
         expect((await status()).members.filter(({ zone, state }) => zone === lost || state !== 'ready')).toEqual([]);
         const floor = (await store())?.floor ?? 0;
         await eventually('the floor rises again', async () => ((await store())?.floor ?? 0) > floor, undefined, 1_000);
+      });
+
+      test('writes resumed within two seconds, after the cut and after the loss', () => {
+        expect(gapsMs).toHaveLength(2);
+        expect(Math.max(...gapsMs)).toBeLessThan(GAP_MS_MAX);
       });
 
       test('no acknowledged write is lost, and the history is linearizable', async () => {
