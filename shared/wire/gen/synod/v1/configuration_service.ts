@@ -1406,10 +1406,10 @@ export const BallotRequest: MessageFns<BallotRequest> = {
       Configuration.encode(message.successor, writer.uint32(34).fork()).join();
     }
     if (message.members !== undefined) {
-      MemberList.encode(message.members, writer.uint32(50).fork()).join();
+      MemberList.encode(message.members, writer.uint32(42).fork()).join();
     }
     if (message.memberList !== 0) {
-      writer.uint32(40).uint64(message.memberList);
+      writer.uint32(48).uint64(message.memberList);
     }
     return writer;
   },
@@ -1459,16 +1459,16 @@ export const BallotRequest: MessageFns<BallotRequest> = {
             message.successor = Configuration.decode(reader, reader.uint32());
             continue;
           }
-          case 6: {
-            if (tag !== 50) {
+          case 5: {
+            if (tag !== 42) {
               break;
             }
 
             message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
-          case 5: {
-            if (tag !== 40) {
+          case 6: {
+            if (tag !== 48) {
               break;
             }
 
