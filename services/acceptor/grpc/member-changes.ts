@@ -1,6 +1,6 @@
 /** The calls that change the list of members (R18), and the one with which an acceptor asks the others before. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { findMember } from '../../../shared/membership/member-list.ts';
+import { findMember, isSameMember } from '../../../shared/membership/member-list.ts';
 import type { MembersChange } from '../../../shared/membership/member-list.ts';
 import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 import { bytesOf, hexOf, ID_BYTES, member, NOTHING, refuse } from '../../../shared/wire/codec/fields.ts';
@@ -39,6 +39,7 @@ export class MemberChanges {
   readonly #followers: Followers;
   readonly #peers: Peers;
   readonly #header: Header;
+  #isBusy = false;
 
   constructor(own: Configurations, followers: Followers, peers: Peers, header: Header) {
     this.#own = own;
@@ -53,6 +54,8 @@ export class MemberChanges {
     if ([...add, ...remove].some(({ role }) => role === 'acceptor'))
       refuse('acceptors are changed with Plan and Change');
     if (add.some(({ address }) => address === '')) refuse('add.address is empty: HOST:PORT is needed');
+    const both = add.find((each) => remove.some((name) => isSameMember(name, each)));
+    if (both !== undefined) refuse(`${both.role} ${both.id} is named twice, in add and in remove`);
     const leaderZone = request.leaderZone && readZone(request.leaderZone, 'leader_zone');
     const { members, lost, freed, keptBecause } = await this.#change({ add, remove, leaderZone }, readNeeded(request));
     return { members: writeMembers(members), lost: [...lost], freed: [...freed], keptBecause };
@@ -93,7 +96,10 @@ export class MemberChanges {
     return { ...answer, freed, lost: [...lost] };
   }
 
+  /** R14: one change runs at a time. Each makes every acceptor look at all its logs, in a call that goes before those of clients. */
   #change(change: MembersChange, needed: Needed): Promise<MembersChanged> {
+    if (this.#isBusy) throw new SynodError('UNAVAILABLE', 'this acceptor is working on another change: try again');
+    this.#isBusy = true;
     const own = this.#own;
     return changeMembers(own, change, needed, async (acceptor, leaving) => {
       if (acceptor.disk === own.disk) return excuse(own, this.#followers, leaving);
@@ -106,7 +112,7 @@ export class MemberChanges {
       const { connection } = this.#peers.member(acceptor.acceptor, own.addressOf(acceptor));
       const answer = await connection.unary(AcceptorServiceService.excuse, request, { timeoutMs: CALL_MS.exchange });
       return { ...answer, isFreed: answer.freed };
-    });
+    }).finally(() => (this.#isBusy = false));
   }
 }
 
