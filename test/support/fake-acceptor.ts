@@ -13,12 +13,14 @@ import { service } from '../../shared/rpc/methods.ts';
 import type { ServedService } from '../../shared/rpc/methods.ts';
 import { serve } from '../../shared/rpc/serve.ts';
 import type { RunningServer } from '../../shared/rpc/serve.ts';
-import { hexOf } from '../../shared/wire/codec/fields.ts';
 import type { Disks } from '../../shared/membership/introduction.ts';
+import { applyChange, NO_MEMBERS } from '../../shared/membership/member-list.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import { decodeFollowRequest, encodeFollowWelcome, encodeToLearner } from '../../shared/wire/codec/learner.ts';
 import { encodePulse } from '../../shared/wire/codec/pulse.ts';
 import type { ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { ForgetRequest, ForgetResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw, served } from '../../shared/wire/raw.ts';
 import { silentLog } from './silent-log.ts';
 
@@ -52,6 +54,9 @@ export class FakeAcceptor {
   questions = 0;
   /** Logs that were asked for again. */
   fetches = 0;
+  /** Answers Forget. */
+  onForget: ((request: ForgetRequest) => ForgetResponse) | undefined;
+  #members: ClusterMembers | undefined;
   readonly #machine: Acceptor;
   readonly #records: AcceptorRecord[] = [];
   readonly #followers = new Map<string, Follower>();
@@ -103,6 +108,13 @@ export class FakeAcceptor {
   /** Sends a heartbeat to its learners: 0 says that none of theirs comes. */
   pulse(value: number): void {
     for (const to of this.#followers.values()) to.write(encodePulse(value));
+  }
+
+  /** Shows its learners the next list of members, which has these learners without addresses. */
+  listLearners(ids: readonly number[]): void {
+    const add = ids.map((id) => ({ role: 'learner', id, address: '', zone: '', isPinned: false }) as const);
+    this.#members = { ...applyChange(NO_MEMBERS, { add }), number: (this.#members?.number ?? 0) + 1 };
+    for (const to of this.#followers.values()) to.write(encodeFollowWelcome(undefined, this.#members));
   }
 
   /** Drops all votes below a slot, as after a trim: learners are told the floor, and fetch nothing below it. */
@@ -174,7 +186,7 @@ export class FakeAcceptor {
           [],
         ),
       excuse: refuse,
-      forget: refuse,
+      forget: (request) => this.onForget?.(request) ?? refuse(),
       follow: (stream) => {
         const name = `learner-${++this.#names}`;
         let follower: Follower | undefined;
@@ -186,7 +198,10 @@ export class FakeAcceptor {
             const { id, start, draw, roster } = this;
             const position = this.#records.length - 1;
             stream.send(
-              encodeFollowWelcome({ acceptor: id, disk: String(id).repeat(32), start, draw, position, roster }),
+              encodeFollowWelcome(
+                { acceptor: id, disk: String(id).repeat(32), start, draw, position, roster },
+                this.#members,
+              ),
             );
             this.#step({ kind: 'learner-joined', from: name, disk: hello.learnerDisk, learner: hello.header.id });
           }

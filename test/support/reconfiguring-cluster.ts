@@ -5,6 +5,7 @@ import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallAnswer } from '../../services/acceptor/calls.ts';
 import type { Core } from '../../services/acceptor/core.ts';
+import type { MemberSettings } from '../../services/acceptor/members/listed.ts';
 import { Configurations } from '../../services/acceptor/reconfiguration/configurations.ts';
 import type { ConfigurationsPorts } from '../../services/acceptor/reconfiguration/configurations.ts';
 import { stepInit } from '../../shared/reconfiguration/init.ts';
@@ -15,7 +16,9 @@ import type { Wish } from '../../shared/reconfiguration/plan.ts';
 import type { AcceptorEvent, AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { quorumOf, newcomersOf } from '../../shared/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
-import type { Accept, Prepare } from '../../shared/paxos/messages.ts';
+import type { Successor } from '../../shared/membership/successor.ts';
+import type { Ballot } from '../../shared/paxos/ballot.ts';
+import type { Accept, LearnerToAcceptor, Prepare } from '../../shared/paxos/messages.ts';
 import { Phase1 } from '../../shared/paxos/phase1.ts';
 import type { SpaceLimits } from '../../services/acceptor/space.ts';
 import { acceptorLimits, schedulerOn } from './acceptor.ts';
@@ -46,7 +49,10 @@ export interface Settings {
   readonly machine?: Partial<AcceptorOptions & SpaceLimits>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
-  /** Whether the disk identity of this acceptor cannot be replaced. */
+  /** What the settings of an acceptor say about members. */
+  readonly members?: (acceptor: number) => MemberSettings;
+  /** The proposers and learners with streams to all acceptors. Without it, acceptors choose no list of members by themselves. */
+  readonly connected?: ConfigurationsPorts['connected'];
 }
 
 export const SEGMENT_BYTES = 32 * 1024;
@@ -145,7 +151,7 @@ export class Cluster {
       incarnation: this.#newId(16),
       replaceAfterMs,
       limits: acceptorLimits(),
-      members: {},
+      members: this.#settings.members?.(id) ?? {},
     };
     const soon = (turn: () => void): void => {
       if (process.held === undefined) queueMicrotask(turn);
@@ -217,6 +223,14 @@ export class Cluster {
     return chosen;
   }
 
+  /** These acceptors promise a ballot in the decree that is open at each of them, or vote for the successor. */
+  async ballot(ids: readonly number[], ballot: Ballot, successor?: Successor): Promise<void> {
+    for (const id of ids) {
+      const decree = { configuration: this.newest(id).id, memberList: this.own(id).members.chosen.number };
+      await this.wait(this.own(id).peer.ballot(decree, ballot, successor));
+    }
+  }
+
   /** The disk is lost, and an empty one takes its place. */
   async replace(id: number, by = 1): Promise<Configuration> {
     await this.wipe(id);
@@ -284,9 +298,18 @@ export class Cluster {
 
   /** Two learners tell the acceptor that a log was ended. */
   async end(id: number, log = LOG): Promise<void> {
-    for (const disk of ['one', 'two'])
-      this.own(id).core!.post({ kind: 'learner', from: disk, disk, message: { kind: 'ended', log } });
+    this.report(id, [1, 2], { kind: 'ended', log });
     await this.run(STEP_MS);
+  }
+
+  /** These learners connect to the acceptor, and send it a message. */
+  report(id: number, learners: readonly number[], message: LearnerToAcceptor): void {
+    const core = this.own(id).core!;
+    for (const learner of learners) {
+      const disk = String(learner).repeat(32);
+      core.post({ kind: 'learner-joined', from: disk, disk, learner });
+      core.post({ kind: 'learner', from: disk, disk, message });
+    }
   }
 
   #newId(digits: number): string {
@@ -301,6 +324,7 @@ export class Cluster {
       log: { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) },
       wallNow: () => this.clock.now(),
       soon,
+      connected: this.#settings.connected,
       peer: (to) => this.#peer(id, to, disk),
       unreached: ({ present, planned }) =>
         Promise.resolve([...this.objections, ...newcomersOf(present, planned).flatMap((each) => this.unreached(each))]),

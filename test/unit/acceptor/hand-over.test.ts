@@ -6,7 +6,7 @@ import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 
 test('the chain of configurations is encoded once for all who asked together', () => {
-  const { definition } = configurationService({} as never, 'test', () => true);
+  const { definition } = configurationService({} as never, {} as never, 'test', () => true);
   const answer = GetResponse.decode(new Uint8Array(0));
   expect(definition['get']!.responseSerialize(answer)).toBe(definition['get']!.responseSerialize(answer));
 });
@@ -14,6 +14,7 @@ test('the chain of configurations is encoded once for all who asked together', (
 test('a request that names a log twice is refused', async () => {
   const { handlers } = configurationService(
     { peer: { handOver: () => undefined } } as unknown as Configurations,
+    {} as never,
     'test',
     () => true,
   );

@@ -1,11 +1,17 @@
 // Goal: the number of learners that must hold a slot follows from the quorum system and the learners on record (R10).
 import { expect, test } from '@jest/globals';
-import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
+import { ListedMembers } from '../../../services/acceptor/members/listed.ts';
+import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import { recommendedLearners, toleratedLosses } from '../../../shared/paxos/quorum/losses.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
-const list = (isFixed: boolean, ids: number[]) => ({ isFixed, members: new Map(ids.map((id) => [id, 'host:1'])) });
+const list = (isFixed: boolean, ids: number[]) => ({
+  isFixed,
+  isAsked: true,
+  isSettled: true,
+  members: new Map(ids.map((id) => [id, 'host:1'])),
+});
 
 test.each([
   [3, 'majority', 1, 3],
@@ -29,6 +35,9 @@ test.each([
   ['also the learners that DNS has dropped', list(false, [1, 2]), undefined, 2, [3], 3],
   ['not fewer because of trim.holders', list(true, upTo(4)), 1, 2, [], 3],
   ['more because of trim.holders', list(true, upTo(4)), 4, 1, [], 4],
-])('holders are %s', (_, learners, setting, losses, recorded, holders) => {
-  expect(new ListedLearners(learners, setting).holdersNeeded(losses, recorded)).toBe(holders);
+])('before a list is chosen, holders are %s', (_, learner, holdersMin, losses, recorded, holders) => {
+  const ids = upTo(losses === 2 ? 5 : 3);
+  const quorum = quorumSystem(losses === 0 ? 'sizes:3,1' : 'majority', ids);
+  const members = new ListedMembers(NO_MEMBERS, { learner, holdersMin }, () => recorded);
+  expect(members.holderRule({ ids, quorum }).count).toBe(holders);
 });

@@ -80,7 +80,7 @@ describe('R3: nothing leaves before what it depends on is durable', () => {
 
   test('the journal is trimmed only after the floor is durable', async () => {
     const rig = await NodeRig.start(new HeldJournal());
-    rig.machine.state.holdersNeeded = () => 1;
+    rig.machine.state.holderRule = () => ({ count: 1, zones: [] });
     await rig.handle(from(1, accept(classic(1), 0, 'a b')));
     rig.journal.sync();
     const held = { kind: 'held', log: LOG, held: 2, agreed: 2 } as const;

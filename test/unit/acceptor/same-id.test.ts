@@ -23,11 +23,12 @@ afterEach(cleanUp);
 
 async function acceptor() {
   const clock = new ManualClock();
-  const { core } = (await start()).acceptor;
+  const { core, configurations } = (await start()).acceptor;
   const ports = {
     expected: proposer(),
     later: () => undefined,
     core: () => core,
+    members: () => configurations.members,
     windowBytes: 1_000,
     timing: DEFAULT_TIMING,
     log: silentLog,

@@ -1,10 +1,12 @@
 /** Goal: the life of a member's stream: its hello, its heartbeats and its window. Method: sessions over streams in memory. */
 import { describe, expect, test } from '@jest/globals';
 import type { Core } from '../../../services/acceptor/core.ts';
+import { ListedMembers } from '../../../services/acceptor/members/listed.ts';
 import { Sessions } from '../../../services/acceptor/sessions.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { firstConfiguration, successorOf } from '../../../shared/membership/configuration.ts';
+import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import { decodeSessionResponse, encodeSessionHello } from '../../../shared/wire/codec/acceptor.ts';
 import type { SessionFrame } from '../../../shared/wire/codec/acceptor.ts';
 import { encodePulse } from '../../../shared/wire/codec/pulse.ts';
@@ -35,6 +37,7 @@ function opened({ configuration = first, votesAt = 0 } = {}) {
     expected,
     later: () => (configuration === first ? undefined : configuration),
     core: () => ({ membership: { admit }, welcome, post: () => undefined }) as unknown as Core,
+    members: () => new ListedMembers(NO_MEMBERS, {}, () => []),
     windowBytes: 1_000,
     timing: DEFAULT_TIMING,
     clock,

@@ -4,7 +4,6 @@
  */
 import { expect, test } from '@jest/globals';
 import { Core, TICK_MS } from '../../../services/acceptor/core.ts';
-import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
 import { JournalSpace, type SpaceLimits } from '../../../services/acceptor/space.ts';
 import { diskError, MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { EMPTY_ROSTER_STATE } from '../../../shared/membership/introduction.ts';
@@ -33,8 +32,8 @@ async function started(limits: Partial<SpaceLimits> = {}, queueBytes = Infinity)
     {
       id: 1,
       acceptors: [1],
-      losses: 0,
-      learners: new ListedLearners(undefined, 1),
+      voters: undefined,
+      members: { isAwaited: () => true, holderRule: () => ({ count: 1, zones: [] }) },
       disk: 'd1',
       limits: { ...acceptorLimits(), queueBytes },
       journal,

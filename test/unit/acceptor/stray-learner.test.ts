@@ -4,7 +4,8 @@
  */
 import { expect, test } from '@jest/globals';
 import { Followers } from '../../../services/acceptor/followers.ts';
-import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
+import { ListedMembers } from '../../../services/acceptor/members/listed.ts';
+import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import type { FollowerPorts } from '../../../services/acceptor/followers.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Greeting } from '../../../shared/membership/roster.ts';
@@ -24,21 +25,22 @@ function greet(listed: readonly number[], recorded: readonly number[]) {
     welcome: () => ({ acceptor: 1, disk: '01'.repeat(16), start: 1, draw: 1, position: 0 }),
     membership: { admitLearner: (greeting: Greeting) => greetings.push(greeting) },
     id: 1,
-    machine: { state: { learnerDisks: new Map(recorded.map((learner) => [learner, DISK])) } },
     post: (event: AcceptorEvent) => posted.push(event),
   };
   const log = { info: () => undefined, warn: () => undefined };
+  const members = new Map(listed.map((id) => [id, 'somewhere:1']));
+  const learner = { members, isFixed: false, isAsked: true, isSettled: true };
   const ports = {
     expected,
     core: () => core,
+    members: () => new ListedMembers(NO_MEMBERS, { learner }, () => recorded),
     log,
     clock: new ManualClock(),
     windowBytes: 1_000,
     later: () => undefined,
     timing: DEFAULT_TIMING,
   };
-  const directory = { isFixed: false, members: new Map(listed.map((id) => [id, 'somewhere:1'])) };
-  const followers = new Followers(ports as unknown as FollowerPorts, new ListedLearners(directory));
+  const followers = new Followers(ports as unknown as FollowerPorts);
   const stream = new MemoryStream<Buffer, Buffer>().open((opened) => followers.open(opened));
   const header = { ...expected, role: 'learner', id: 9, incarnation: undefined } as const;
   stream.write(encodeFollowHello({ header, learnerDisk: DISK, values: true, remembered: undefined, acceptor: 1 }));
@@ -49,7 +51,7 @@ test('a learner that DNS does not name is told so and is not recorded, but what 
   const { posted, greetings, errors } = greet([1, 2, 3], [1, 2, 3]);
   expect(posted).toEqual([]);
   expect(errors).toMatchObject([
-    { code: 'UNAVAILABLE', message: expect.stringContaining('DNS has not named learner 9') },
+    { code: 'UNAVAILABLE', message: expect.stringMatching(/^learner 9 .*DNS has not named it/) },
   ]);
   expect(greetings).toMatchObject([{ learner: 9 }]);
 });

@@ -25,47 +25,24 @@ describe('R11, among learners', () => {
     expect(new Agreement(1).agreed('x', 700)).toBe(700);
   });
 
-  test('a restored divergence has its verdict although the others are not found yet, and ends when they agree', () => {
-    const agreement = new Agreement(1);
+  test('a restored divergence has its verdict although the others are not heard yet, and ends when they agree', () => {
+    const agreement = new Agreement(3);
     const theirs = new Map([2, 3].map((learner) => [learner, B]));
-    agreement.restore('x', { slot: 256, mine: A, theirs, learners: 3 });
+    agreement.restore('x', { slot: 256, mine: A, theirs });
     expect(verdictOf(agreement)).toBe('outvoted');
     for (const learner of [2, 3]) agreement.compare(learner, 'x', 512, C, C);
     expect(verdictOf(agreement)).toBe('agreed');
   });
 
-  test.each([
-    ['unlisted', 'outvoted'],
-    ['new disk', 'agreed'],
-  ] as const)('when the majority against a learner is gone (%s), it is %s', (why, verdict) => {
+  test('no majority is counted before the list of members is known, because DNS may name too few', () => {
     const agreement = new Agreement(3);
-    for (const learner of [2, 3]) agreement.compare(learner, 'x', 256, A, B);
-    agreement.setLearners(1, true);
-    for (const learner of [2, 3]) agreement.forget(learner, why);
-    expect(verdictOf(agreement)).toBe(verdict);
-  });
-
-  test('a learner that is left alone in a divergence agrees to nothing, and one that was upheld forgets who differed', () => {
-    const [alone, upheld] = [new Agreement(2), new Agreement(3)];
-    upheld.compare(3, 'x', 256, A, A);
-    for (const agreement of [alone, upheld]) {
-      agreement.compare(2, 'x', 256, A, B);
-      agreement.forget(2, 'unlisted');
-    }
-    alone.setLearners(1, true);
-    expect([verdictOf(alone), alone.agreed('x', 900), verdictOf(upheld)]).toEqual(['diverged', 0, 'agreed']);
-  });
-
-  test('two of four learners do not become a majority because DNS lists fewer', () => {
-    const agreement = new Agreement(4);
+    agreement.setLearners(3, false);
     agreement.compare(2, 'x', 256, A, A);
     agreement.compare(3, 'x', 256, A, B);
-    agreement.setLearners(3, true);
-    agreement.forget(3, 'unlisted');
     expect(verdictOf(agreement)).toBe('diverged');
-    expect(agreement.verdicts().get('x')?.text).toContain(
-      '4 learners is known to have one state, and DNS lists only 3',
-    );
+    expect(agreement.verdicts().get('x')?.text).toContain('No acceptor has said yet which learners there are');
+    agreement.setLearners(4, true);
+    expect(verdictOf(agreement)).toBe('diverged');
     // The control: a third one of the four decides.
     agreement.compare(4, 'x', 256, A, A);
     expect(verdictOf(agreement)).toBe('upheld');
@@ -224,21 +201,10 @@ describe('R11, among learners', () => {
     agreement.compare(3, 'x', 256, A, B);
     expect(verdictOf(agreement)).toBe('outvoted');
     // Two more that nobody heard yet may share this state.
-    agreement.setLearners(5, false);
+    agreement.setLearners(5, true);
     expect(verdictOf(agreement)).toBe('diverged');
     agreement.compare(4, 'x', 256, A, B);
     expect(verdictOf(agreement)).toBe('outvoted');
-  });
-
-  test('learners that were listed while a divergence was open count for its majority', () => {
-    const agreement = new Agreement(3);
-    agreement.compare(2, 'x', 256, A, B);
-    agreement.setLearners(5, true);
-    agreement.setLearners(3, true);
-    agreement.compare(3, 'x', 256, A, A);
-    expect([verdictOf(agreement), [...agreement.divergences()][0]?.learners]).toEqual(['diverged', 5]);
-    agreement.compare(4, 'x', 256, A, A);
-    expect(verdictOf(agreement)).toBe('upheld');
   });
 
   test('what a learner said counts no more once it is forgotten', () => {
@@ -258,7 +224,7 @@ describe('R11, among learners', () => {
     expect([...agreement.verdicts().keys()]).toEqual(['y']);
   });
 
-  test('one that knows nobody else is not the only one before the others had time to be found', () => {
+  test('one that knows nobody else is not the only one before the list of members is known', () => {
     const agreement = new Agreement(1);
     agreement.setLearners(1, false);
     expect(agreement.agreed('x', 700)).toBe(0);

@@ -261,22 +261,23 @@ describe('a replaced learner', () => {
     expect([await isHeldBack(), second.agreement.heldBy(1, LOG)]).toEqual([true, 100]);
     await learners.start(1);
     expect(await isHeldBack()).toBe(false);
-    jest.spyOn(second.missing, 'whyAbsent').mockReturnValue('learner 3 is away');
+    // Learner 3 is listed and away; then the list is not known.
+    expect(second.missing.withoutModule([1, 3])).toBeDefined();
+    second.agreement.setLearners(2, false);
     expect(await isHeldBack()).toBe(true);
   });
 
-  test('is not ready without the module when DNS stops listing a learner that went on after the log stopped here', async () => {
+  test('is not ready without the module while a listed learner is away that went on after the log stopped here', async () => {
     const learners = new Learners();
     const [first, second] = [await learners.start(1), await learners.start(2, undefined, false)];
     await learners.choose([first, second], 100);
     second.onLearnerUp(1);
     await learners.pass(2_000);
     second.comparison.tick();
-    second.comparison.forget(1, 'unlisted');
-    // The control: the acceptors know no absent disk.
+    second.comparison.down(1);
+    expect(second.missing.withoutModule([1])).toBeDefined();
+    // The control: that learner has left the list.
     expect(second.missing.withoutModule([])).toBeUndefined();
-    jest.spyOn(second.missing, 'whyAbsent').mockReturnValue('learner 3 is away');
-    expect(second.missing.withoutModule([])).toBeDefined();
   });
 
   test('takes the sound rows of a log that a command stopped, although an old entry is damaged', async () => {

@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { Peers } from '../../../services/learner/grpc/peers.ts';
 import { StatusPages } from '../../../services/learner/grpc/status.ts';
 import type { StatusOptions } from '../../../services/learner/grpc/status.ts';
@@ -13,6 +14,8 @@ import { KeptVersions } from '../../../services/learner/grpc/versions.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
+import { applyChange, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import { KeptList } from '../../../shared/process/kept-list.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
@@ -36,27 +39,36 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** Learner 1. `place`: what the list of members says of another one from now on. */
-function learner(others: readonly number[], isSettled = true, withoutModule?: string) {
-  let place: (id: number, address: string) => void = NOTHING;
-  const directory = {
-    members: new Map(others.map((id) => [id, '127.0.0.1:1'])),
-    isSettled,
-    watch: ({ onMember }: { onMember: typeof place }) => (place = onMember),
+function listOf(others: readonly number[]) {
+  const add = [1, ...others].map((id) => ({ role: 'learner', id, address: '', zone: '', isPinned: false }) as const);
+  return applyChange(NO_MEMBERS, { add });
+}
+
+/** Learner 1, to which DNS names the `others`. `listed` has the others on its list of members, and is null while it has no list. */
+function learner(others: readonly number[], listed: readonly number[] | null = others, withoutModule?: string) {
+  let onDns = (): void => undefined;
+  const dns = new Map(others.map((id) => [id, '127.0.0.1:1']));
+  const settings = {
+    get members() {
+      return new Map(dns);
+    },
+    isFixed: false,
+    watch: ({ onMember }: { onMember: typeof onDns }) => (onDns = onMember),
     stop: NOTHING,
   } as unknown as Directory;
-  let now = 0;
+  const directory = new ListedDirectory('learner', settings, listed === null ? undefined : listOf(listed));
+  const agreement = new Agreement(1);
   const host = {
     header: { cluster: 'test', configuration: '00'.repeat(8), role: 'learner', id: 1, incarnation: undefined },
     log: silentLog,
-    clock: { now: () => now, after: () => NOTHING },
+    clock: { now: () => 0, after: () => NOTHING },
     random: { next: () => 0.5 },
     faults: { towards: () => ({}) },
     membership: new MembershipSecret(SECRET),
   } as unknown as MemberPorts;
   const node = {
-    agreement: { setLearners: NOTHING },
-    comparison: { down: NOTHING, forget: NOTHING },
+    agreement,
+    comparison: { down: NOTHING, forget: (id: number) => agreement.forget(id) },
     replica: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
     missing: { withoutModule: () => withoutModule },
   } as unknown as LearnerNode;
@@ -66,13 +78,14 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
   return {
     peers,
     kept,
-    runFor: (ms: number) => {
+    agreement,
+    directory,
+    /** DNS gives a learner another address, or no longer names it. */
+    move: (id: number, address: string | null = '127.0.0.1:2') => {
       peers.start();
-      now += ms;
-    },
-    move: (id: number) => {
-      peers.start();
-      place(id, '127.0.0.1:2');
+      if (address === null) dns.delete(id);
+      else dns.set(id, address);
+      onDns();
     },
   };
 }
@@ -87,10 +100,11 @@ test('a learner that moved, and does not run yet, is no older than it was', () =
 });
 
 test.each([
-  ['that is down', [2, 3], true],
-  ['that DNS may still name', [], false],
-])('an unknown learner %s has the oldest versions that can run beside this one', (_, others, isSettled) => {
-  const { peers } = learner(others, isSettled);
+  ['that is down', [2, 3], [2, 3]],
+  ['that DNS does not name', [], [2]],
+  ['that the first list of members may name', [], null],
+])('an unknown learner %s has the oldest versions that can run beside this one', (_, others, listed) => {
+  const { peers } = learner(others, listed);
   expect([STORE_MACHINE, 'seats'].map((machine) => peers.versions.versionOf(machine))).toEqual([10, 1]);
 });
 
@@ -151,16 +165,15 @@ test.each([[[2, 3]], [[]]])(
   },
 );
 
-test('after a restart, a learner that DNS does not list holds the version back until it is forgotten', async () => {
-  const versionWithout3 = (): number => {
-    const { peers } = learner([2], false);
+test('after a restart, a learner that DNS does not list holds the version back until it leaves the list', async () => {
+  const versionWithout3 = (listed: number[]): number => {
+    const { peers } = learner([2], listed);
     for (const link of peers.links) link.machines = new Map([['seats', 2]]);
     return peers.versions.versionOf('seats');
   };
   await run({ 2: 2, 3: 1 });
-  expect(versionWithout3()).toBe(1);
-  expect(await run({ 2: 2 })).toBe(2);
-  expect(versionWithout3()).toBe(2);
+  expect(versionWithout3([2, 3])).toBe(1);
+  expect(versionWithout3([2])).toBe(2);
 });
 
 test.each(['', '{}', '[[2,"seats","2"],null]'])('a file of versions that holds %j says nothing', async (text) => {
@@ -187,14 +200,38 @@ test('the disk of a learner that moved is remembered, so that another one ends t
   expect(peers.links.map(({ disk }) => disk)).toEqual(['cd'.repeat(16)]);
 });
 
-test('a learner that has found no other one does not take itself for the only one before there was time', () => {
-  expect(learner([], false).peers.versions.versionOf('seats')).toBe(1);
-  expect(learner([], true).peers.versions.versionOf('seats')).toBe(2);
+test.each([
+  ['a majority against this learner', [2, 3], 'outvoted'],
+  ['the only other learner, which differs,', [2], 'diverged'],
+])('%s counts while DNS does not name it, until it leaves the list (R11)', (_, others, verdict) => {
+  const { agreement, directory, move } = learner(others);
+  for (const id of others) agreement.compare(id, 'x', 256, Buffer.alloc(32, 1), Buffer.alloc(32, 2));
+  for (const id of others) move(id, null);
+  const judged = () => [agreement.verdicts().get('x')?.kind, agreement.agreed('x', 900)];
+  expect(judged()).toEqual([verdict, 0]);
+  directory.adopt(listOf([]));
+  expect(judged()).toEqual([undefined, 900]);
+});
+
+test('two of four learners do not become a majority because DNS names fewer (R11)', () => {
+  const { agreement, directory, move } = learner([2, 3, 4]);
+  const mine = Buffer.alloc(32, 1);
+  agreement.compare(2, 'x', 256, mine, mine);
+  agreement.compare(3, 'x', 256, mine, Buffer.alloc(32, 2));
+  move(4, null);
+  expect(agreement.verdicts().get('x')?.kind).toBe('diverged');
+  directory.adopt(listOf([2, 3]));
+  expect(agreement.verdicts().get('x')?.kind).toBe('upheld');
+});
+
+test('a learner that has found no other one does not take itself for the only one before it has the list', () => {
+  expect(learner([], null).peers.versions.versionOf('seats')).toBe(1);
+  expect(learner([], []).peers.versions.versionOf('seats')).toBe(2);
 });
 
 test('a learner that lacks a module takes no command that would leave another one behind as well', () => {
   const command = (withoutModule?: string) => () => {
-    const { peers } = learner([2], true, withoutModule);
+    const { peers } = learner([2], [2], withoutModule);
     peers.links[0]!.machines = new Map([['tickets', 1]]);
     peers.versions.requireEverywhere('seats');
   };
@@ -202,23 +239,23 @@ test('a learner that lacks a module takes no command that would leave another on
   expect(command()).not.toThrow();
 });
 
-test('after a restart, a learner that lacked a module is waited for while it is down or not listed, until it has it or is forgotten', async () => {
+test('after a restart, a learner that lacked a module is waited for while it is down or not in DNS, until it has it or leaves the list', async () => {
   const hear = async (machine: string): Promise<void> => {
     const { peers, kept } = learner([2]);
     peers.links[0]!.machines = new Map([[machine, 1]]);
     peers.versions.keep();
     await kept.close();
   };
-  const command = (others: number[], isSettled: boolean) => () => {
-    learner(others, isSettled, 'it has no "tickets"').peers.versions.requireEverywhere('seats');
+  const command = (others: number[], listed: number[]) => () => {
+    learner(others, listed, 'it has no "tickets"').peers.versions.requireEverywhere('seats');
   };
   await hear('tickets');
-  expect(command([2], true)).toThrow(/learner 2 has no state machine "seats"/);
-  expect(command([], false)).toThrow(/learner 2 has no state machine "seats"/);
-  expect(command([], true)).not.toThrow();
+  expect(command([2], [2])).toThrow(/learner 2 has no state machine "seats"/);
+  expect(command([], [2])).toThrow(/learner 2 has no state machine "seats"/);
+  expect(command([], [])).not.toThrow();
   expect(learner([2]).peers.versions.versionOf('seats')).toBe(1);
   await hear('seats');
-  expect(command([], false)).not.toThrow();
+  expect(command([], [2])).not.toThrow();
 });
 
 test('the list of logs is right when one ends while another begins', () => {

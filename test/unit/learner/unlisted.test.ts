@@ -1,25 +1,14 @@
-// Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
+// Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with stubs around them.
 import { expect, test } from '@jest/globals';
 import { keepDivergences, restoreDivergences } from '../../../services/learner/grpc/divergences.ts';
-import { Forgetting } from '../../../services/learner/grpc/forgetting.ts';
 import { reused } from '../../../services/learner/reused.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import type { MemberList } from '../../../shared/process/config/values.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
 import { KeptList } from '../../../shared/process/kept-list.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
-
-const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
-const header = {
-  cluster: 'c',
-  configuration: 'c'.repeat(16),
-  role: 'learner' as const,
-  id: 1,
-  incarnation: 'd'.repeat(16),
-};
 
 test('a pass over the logs that are behind is repeated less often while there are many', () => {
   const [machine, clock] = [{ behind: 999 }, new ManualClock()];
@@ -43,35 +32,15 @@ test('a check that has passed is made again each time, however many logs are beh
   expect([check(), check(), check()]).toEqual([true, 'copying', 'copying']);
 });
 
-test('a disk that may hold what a learner lacks is forgotten only by force', async () => {
-  const forget = (lacking: string[], { force = false, knows = true, known = true } = {}): Promise<unknown> => {
-    const connection = { unary: () => Promise.resolve({ known, lost: [], learnerDisk: Buffer.alloc(0) }) };
-    const options = {
-      acceptors: [1, 2].map((id) => ({ id, connection })),
-      peers: { links: [] },
-      header,
-      disk: own,
-      knowsAllLogs: () => knows,
-      lacking: () => lacking,
-      recorded: () => [{ learner: 2, disk: other }],
-    };
-    const request = { header: undefined, learnerDisk: Buffer.alloc(0), learner: 2, force };
-    return new Forgetting(options as never).forget(request);
-  };
-  const done = { acceptors: [1, 2], learnerDisk: Buffer.from(other, 'hex') };
-  await expect(forget(['x'])).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
-  await expect(forget(['x'], { force: true, known: false })).rejects.toThrow(/nothing to forget.*Keep that disk/);
-  await expect(forget([], { knows: false })).rejects.toThrow('which logs exist');
-  await expect(forget(['x'], { force: true })).resolves.toMatchObject(done);
-  await expect(forget([])).resolves.toMatchObject(done);
-});
-
 test.each([
-  ['DNS lists', { kind: 'dns' }, 'diverged'],
-  ['a fixed list names', new Map([1, 2, 3].map((id) => [id, ''])), 'upheld'],
-])('a divergence among four learners is judged rightly after a restart at which %s three', (_, learners, verdict) => {
+  ['DNS lists three, and no list of members is known', { ids: [1, 2, 3], isComplete: false }, 'diverged'],
+  ['all four are listed', { ids: [1, 2, 3, 4], isComplete: true }, 'diverged'],
+  ['the silent one has left the list', { ids: [1, 2, 3], isComplete: true }, 'upheld'],
+  ['the one that differed has left the list', { ids: [1, 2, 4], isComplete: true }, undefined],
+])('a divergence among four learners is judged rightly after a restart at which %s', (_, learners, verdict) => {
   const [mine, theirs] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
-  const [before, after] = [new Agreement(4), new Agreement(3)];
+  const [before, after] = [new Agreement(4), new Agreement(1)];
+  after.setLearners(learners.ids.length, learners.isComplete);
   before.compare(2, 'x', 256, mine, mine);
   before.compare(3, 'x', 256, mine, theirs);
   const kept = new KeptList(undefined, DISPUTED, silentLog);
@@ -82,6 +51,6 @@ test.each([
     for (const [log, divergence] of divergences) after.restore(log, divergence);
   };
   const starting = { comparison: { restore }, replica: { progress: () => ({}) } };
-  restoreDivergences(starting as unknown as LearnerNode, kept, learners as MemberList);
+  restoreDivergences(starting as unknown as LearnerNode, kept, learners);
   expect(after.verdicts().get('x')?.kind).toBe(verdict);
 });

@@ -68,7 +68,6 @@ const EXAMPLES: { readonly [R in Reason as R['code']]: Omit<R, 'code'> } = {
   'few-copies': { losses: 2, copies: 2, learners: 2 },
   'not-ready': { why },
   'not-asked': { role: 'proposer' },
-  'learner-unlisted': { learner: 3, why },
   'peers-unheard': { peers },
   'journal-filling': {},
   'backup-silent': {},

@@ -84,24 +84,6 @@ describe('the head of a segment', () => {
     expect(reason(fromHead(a).answer(accept(classic(2), 0, 'x')))).toBe('accepted');
   });
 
-  test('names the learner disks that were forgotten, which hold nothing ever again', () => {
-    const a = new AcceptorRig();
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: false });
-    expect(a.effects).toEqual([
-      { kind: 'persist', record: { kind: 'forget', learnerDisk: 'disk-1' } },
-      { kind: 'reply-forget', to: 'x', refused: undefined },
-    ]);
-    for (const again of [fromHead(a), a.restarted()]) {
-      again.ask(accept(classic(1), 0, 'x y'));
-      for (const disk of ['disk-1', 'disk-2']) held(again, disk, 2);
-      expect(trim(again).filter((e) => e.kind === 'persist')).toEqual([]);
-      held(again, 'disk-3', 1);
-      expect(trim(again)).toContainEqual({ kind: 'persist', record: { kind: 'floor', log: LOG, floor: 1 } });
-      again.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
-      expect(again.persisted).toEqual([]);
-    }
-  });
-
   test('and older promises in any order behind it leave the greatest one, and who leads', () => {
     const records: AcceptorRecord[] = [
       { kind: 'promise', log: LOG, ballot: classic(7), lead: true },
@@ -181,22 +163,6 @@ describe('the floor', () => {
     expect(trim(a).filter((e) => e.kind === 'trim')).toEqual([{ kind: 'trim', below: a.records.length }]);
     // Nothing new is free: nothing is said.
     expect(trim(a)).toEqual([]);
-  });
-
-  test('a learner disk may be forgotten while enough others hold what is below the floor, and no sooner', () => {
-    const a = voted();
-    for (const disk of ['disk-1', 'disk-2', 'disk-3']) held(a, disk, disk === 'disk-3' ? 3 : 4);
-    trim(a);
-    const answer = (disk: string): unknown => {
-      const [reply] = a
-        .step({ kind: 'forget', from: 'x', disk, force: false })
-        .flatMap((e) => (e.kind === 'reply-forget' ? [e] : []));
-      return reply?.refused;
-    };
-    expect(answer('disk-1')).toEqual({ kind: 'needed', log: 'orders', floor: 4 });
-    held(a, 'disk-3', 4);
-    expect(answer('disk-1')).toBeUndefined();
-    expect(answer('disk-2')).toMatchObject({ kind: 'needed' });
   });
 });
 
@@ -682,14 +648,6 @@ describe('small print', () => {
     const a = new AcceptorRig();
     held(a, 'disk-1', 4);
     expect([a.effects, [...a.machine.state.status()]]).toEqual([[], []]);
-  });
-
-  test('a learner disk may be forgotten where nothing was trimmed, whatever others hold', () => {
-    const a = new AcceptorRig();
-    a.ask(accept(classic(1), 0, 'a b'));
-    held(a, 'disk-1', 2);
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: false });
-    expect(a.effects).toContainEqual({ kind: 'reply-forget', to: 'x', refused: undefined });
   });
 });
 

@@ -470,30 +470,21 @@ describe('R10: floors', () => {
     expect(refusal(bare.answer(prepare(classic(1, 0)))).reason).toBe('ballot');
   });
 
-  test('a learner disk that comes back with less, as an older copy of its folder, no longer counts for what it held', () => {
+  test.each([
+    ['its disk, which may be an older copy', 'disk-1'],
+    ['another disk', 'disk-3'],
+  ])('a learner that comes back with %s no longer counts for what it held', (_, disk) => {
     const a = trimmed();
-    a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1' });
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-2', force: false });
-    const refused = a.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toMatchObject({ kind: 'needed', floor: 6 });
-  });
-
-  test('a learner counts once: with another disk, what it held on the one before counts no more', () => {
-    const once = trimmed();
-    once.machine.state.restore({ kind: 'learner', learner: 1, disk: 'disk-1' }, 0);
-    once.step({ kind: 'learner-joined', from: 'x', disk: 'disk-3', learner: 1 });
-    expect(once.machine.state.learners).toEqual([{ learner: 1, disk: 'disk-3' }]);
-    once.step({ kind: 'forget', from: 'x', disk: 'disk-2', force: false });
-    const refused = once.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toMatchObject({ kind: 'needed', floor: 6 });
-  });
-
-  test('a disk that was forgotten counts again once its learner is back', () => {
-    const a = trimmed();
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
-    expect(a.machine.state.forgotten.has('disk-1')).toBe(true);
-    a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1', learner: 1 });
-    expect(a.machine.state.forgotten.has('disk-1')).toBe(false);
+    const { state } = a.machine;
+    for (const learner of [1, 2]) state.restore({ kind: 'learner', learner, disk: `disk-${learner}` }, 0);
+    const holders = () => state.holdersOfTrimmed(state.logs.get(LOG)!, [1, 2]);
+    expect(holders()).toEqual([1, 2]);
+    a.step({ kind: 'learner-joined', from: 'x', disk, learner: 1 });
+    expect([holders(), [...state.logs.get(LOG)!.holders.keys()]]).toEqual([[2], ['disk-2']]);
+    expect(state.learners).toEqual([
+      { learner: 1, disk },
+      { learner: 2, disk: 'disk-2' },
+    ]);
   });
 
   test('what a proposer says of slots without a vote is hearsay: the watermark ends at the last vote', () => {
@@ -504,17 +495,6 @@ describe('R10: floors', () => {
     a.ask({ ...accept(classic(1), 2, 'z'), watermark: 2 ** 40 });
     expect([...a.machine.state.status()][0]).toMatchObject({ highest: 2, watermark: 3 });
     expect([...a.restarted().machine.state.status()][0]).toMatchObject({ watermark: 3 });
-  });
-
-  test('forgetting a learner disk is refused when too few would hold what was trimmed; --force names the loss', () => {
-    const a = trimmed();
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: false });
-    const refused = a.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toMatchObject({ kind: 'needed', floor: 6 });
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
-    expect(a.persisted).toEqual([{ kind: 'forget', learnerDisk: 'disk-1' }]);
-    a.hold(9, ['disk-1', 'disk-2']);
-    expect(a.persisted).toEqual([]);
   });
 });
 
@@ -551,14 +531,19 @@ describe('a log that was ended', () => {
     expect([toLearners(a), a.persisted]).toEqual([['stream of disk-1: ended'], []]);
   });
 
-  test('is not dropped on the word of a disk that an operator dropped', () => {
+  test.each([
+    ['a learner that is not listed', { learners: [2, 3], count: 2, zones: [] }],
+    ['learners of one zone', { learners: [1, 2, 3], count: 2, zones: [{ zone: 'a', outside: [3] }] }],
+  ])('is not dropped on the word of %s', (_, rule) => {
     const a = new AcceptorRig();
+    a.machine.state.holderRule = () => rule;
     a.ask(accept(classic(1), 0, 'x'));
-    a.step(told('disk-1'));
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
-    a.step(told('disk-1'));
-    a.step(told('disk-2'));
-    expect(a.machine.state.logCount).toBe(1);
+    const logsAfter = (learner: number): number => {
+      a.step({ kind: 'learner-joined', from: 'x', disk: `disk-${learner}`, learner });
+      a.step(told(`disk-${learner}`));
+      return a.machine.state.logCount;
+    };
+    expect([1, 2, 3].map(logsAfter)).toEqual([1, 1, 0]);
   });
 
   test('gets no promise and no vote again, at any ballot, also after restarts and from the head of a segment', () => {
@@ -704,9 +689,6 @@ describe('full journals and many logs', () => {
     expect(refusal(a.answer(prepare(classic(2), { ask: true }))).reason).toBe('space');
     expect(refusal(a.answer(accept(classic(2), 0, 'x y'))).reason).toBe('space');
     expect(a.answer(accept(classic(1), 0, 'x y')).kind).toBe('accepted');
-    a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
-    const refused = a.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toEqual({ kind: 'space' });
     expect(a.records).toHaveLength(before);
     a.setRoom(false, 10_000);
     expect(a.answer(prepare(classic(2))).kind).toBe('promised');

@@ -60,12 +60,12 @@ test('a learner that is not to count is not recorded', () => {
   expect(run(started([]), { kind: 'learner-joined', from: 'x', disk: 'stray' }, TICK)).toEqual([]);
 });
 
-test('a record alone raises no floor, and lets no other holder be forgotten', () => {
+test('a record alone raises no floor, and makes no learner a holder of what was trimmed', () => {
   const acceptor = started([VOTE, ...run(started([]), joins(ONE), joins(TWO))]);
   expect(run(acceptor, joins(ONE), holds(ONE), TICK)).toEqual([]);
   expect(run(acceptor, joins(TWO), holds(TWO), TICK)).toEqual([{ kind: 'floor', log: 'a', floor: 2 }]);
-  const again = started(acceptor.state.head());
-  expect(run(again, { kind: 'forget', from: 'x', disk: ONE.disk, force: false })).toEqual([]);
+  const holders = ({ state }: Acceptor) => state.holdersOfTrimmed(state.logs.get('a')!, [1, 2]);
+  expect([holders(acceptor), holders(started(acceptor.state.head()))]).toEqual([[1, 2], []]);
 });
 
 test('learners that came while the journal was full are written before the floor that rises on their word', () => {
@@ -76,10 +76,29 @@ test('learners that came while the journal was full are written before the floor
   expect(run(acceptor, TICK).map(({ kind }) => kind)).toEqual(['learner', 'learner', 'floor']);
 });
 
-test('a forgotten disk is no longer recorded, until its learner is back', () => {
-  const acceptor = started([]);
-  const records = run(acceptor, joins(ONE), joins(TWO), { kind: 'forget', from: 'x', disk: TWO.disk, force: true });
-  expect(started(records).state.learners).toEqual([ONE]);
-  const back = started([...records, ...run(acceptor, joins(TWO))]);
-  expect([back.state.learners, back.state.forgotten.has(TWO.disk)]).toEqual([[ONE, TWO], false]);
+test('a disk that an earlier release has forgotten is not on record, until its learner is back', () => {
+  const records = [...run(started([]), joins(ONE), joins(TWO)), { kind: 'forget', learnerDisk: TWO.disk } as const];
+  const acceptor = started(records);
+  expect(acceptor.state.learners).toEqual([ONE]);
+  expect(started([...records, ...run(acceptor, joins(TWO))]).state.learners).toEqual([ONE, TWO]);
+});
+
+test('the reports of a learner that leaves the list raise no floor, even after its id is listed again', () => {
+  const acceptor = started([VOTE]);
+  const list = (...learners: number[]) => (acceptor.state.holderRule = () => ({ learners, count: 2, zones: [] }));
+  run(acceptor, joins(ONE), joins(TWO), holds(TWO), TICK);
+  list(1, 3);
+  expect(run(acceptor, holds(ONE), TICK)).toEqual([]);
+  list(1, 2);
+  expect(run(acceptor, TICK)).toEqual([]);
+  expect(run(acceptor, holds(TWO), TICK)).toEqual([{ kind: 'floor', log: 'a', floor: 2 }]);
+});
+
+test('an idle log is trimmed when the rule no longer needs a holder in another zone', () => {
+  const acceptor = started([VOTE]);
+  acceptor.state.holderRule = () => ({ learners: [1, 2, 3], count: 2, zones: [{ zone: 'a', outside: [3] }] });
+  run(acceptor, joins(ONE), joins(TWO));
+  expect(run(acceptor, holds(ONE), holds(TWO), TICK)).toEqual([]);
+  acceptor.state.holderRule = () => ({ learners: [1, 2], count: 2, zones: [] });
+  expect(run(acceptor, TICK)).toEqual([{ kind: 'floor', log: 'a', floor: 2 }]);
 });

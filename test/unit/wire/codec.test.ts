@@ -152,7 +152,7 @@ const toLearner: ToLearnerOrTip[] = [
   { kind: 'fetched', log, from: 4, until: 9, highest: 20, watermark: 9, floor: 4 },
   { kind: 'ended', log },
   { kind: 'fetched', log, from: 4, until: 9, highest: 9, watermark: 9, floor: 4, chosen: [{ ballot, from: 0, to: 9 }] },
-  { kind: 'tip', log, id: 0, tip: -1, learners: [{ learner: 2, disk: 'ab'.repeat(16) }] },
+  { kind: 'tip', log, id: 0, tip: -1 },
   { kind: 'tip', log, id: 9, tip: -1 },
   { kind: 'tip', log, id: 9, tip: ENDED_TIP },
   { kind: 'tip', log, id: 10, tip: 0 },
@@ -306,7 +306,7 @@ describe('frames', () => {
     for (const m of toAcceptor.slice(3, 5)) {
       const read = SessionRequest.decode(acceptor.encodeToAcceptor([m]));
       expect(plain(read)).toEqual(
-        plain({ hello: undefined, messages: [acceptor.writeToAcceptor(m)], pulse: undefined }),
+        plain({ hello: undefined, messages: [acceptor.writeToAcceptor(m)], pulse: undefined, zone: '' }),
       );
     }
     const votes = FollowResponse.decode(learner.encodeToLearner(toLearner.slice(0, 1), 5));

@@ -102,7 +102,7 @@ describe('a successor', () => {
   test('that is chosen, and that nobody has heard of, is found by the acceptors after a restart', async () => {
     const cluster = await Cluster.formed();
     const second = await cluster.plan({ add: await cluster.newcomers(4) });
-    for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(second.previous, classic(1), second));
+    await cluster.ballot([1, 2], classic(1), second);
     cluster.stop(1);
     await cluster.restart(2);
     await cluster.complete(second);
@@ -111,8 +111,7 @@ describe('a successor', () => {
 
   test('is chosen although one acceptor has tried for weeks without the others', async () => {
     const cluster = await Cluster.formed();
-    const { id } = cluster.newest(1);
-    await cluster.wait(cluster.own(1).peer.ballot(id, classic(2_000_000)));
+    await cluster.ballot([1], classic(2_000_000));
     await cluster.wipe(3);
     expect((await cluster.change({ replace: [{ acceptor: 3 }] })).number).toBe(2);
   });

@@ -3,6 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { BALLOT_ZERO, INHERITED } from '../../../../shared/paxos/ballot.ts';
 import { HISTORY_MAX, idOf } from '../../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../../shared/membership/configuration.ts';
+import type { ClusterMembers } from '../../../../shared/membership/member-list.ts';
 import { NO_CHANGE, withNewer } from '../../../../shared/membership/successor.ts';
 import {
   decodeConfigurationState,
@@ -48,6 +49,24 @@ describe('a configuration', () => {
   });
 });
 
+test('the state that a release without a list of members has stored keeps its ids, and its vote', () => {
+  // The code of commit 2e55b298 has written these bytes.
+  const stored = [
+    'CmcIARIIEREREREREREqGQgBEhAAAAAAAAAAAAAAAAAAAAABGgNhOjEqGQgCEhAAAAAAAAAAAAAAAAAAAAACGgNhOjIqGQgDEhAAAAAAAAAA',
+    'AAAAAAAAAAADGgNhOjMyCG1ham9yaXR5CnkIAhIIU9R+rSmsrsIaCBERERERERERKhkIARIQAAAAAAAAAAAAAAAAAAAAARoDYToxKhkIAhIQ',
+    'AAAAAAAAAAAAAAAAAAAAAhoDYToyKhkIBBIQAAAAAAAAAAAAAAAAAAAABBoDYTo0MghtYWpvcml0eToBeEIBeUgFEgQIAhABGhAIAxABGgiq',
+    'qqqqqqqqqiACIhAIAxABGgiqqqqqqqqqqiACKnkIAxIIaf581BYyYbIaCFPUfq0prK7CKhkIARIQAAAAAAAAAAAAAAAAAAAAARoDYToxKhkI',
+    'BBIQAAAAAAAAAAAAAAAAAAAABBoDYTo0KhkIBRIQAAAAAAAAAAAAAAAAAAAABRoDYTo1MghtYWpvcml0eToBeEIBeUgF',
+  ].join('');
+  const { history, members, register } = decodeConfigurationState(Buffer.from(stored, 'base64'));
+  expect([...history, register.vote?.successor]).toMatchObject([
+    { id: '1111111111111111' },
+    { id: '53d47ead29acaec2' },
+    { id: '69fe7cd4163261b2' },
+  ]);
+  expect(members).toEqual(NO_CHANGE.members);
+});
+
 describe('a history', () => {
   const read = (history: Configuration[]): Configuration[] => readHistory(history.map(writeConfiguration));
 
@@ -63,7 +82,7 @@ describe('a history', () => {
     while (all.length < 40) all.push(nextOf(all.at(-1)!, [1, 2, 3]));
     const journals = [38, 39].map((number) => ({ number, isComplete: true }));
     const register = { promised: classic(3), vote: undefined };
-    const state = withNewer({ history: all.slice(7, 39), journals, register }, all.slice(-2));
+    const state = withNewer({ ...NO_CHANGE, history: all.slice(7, 39), journals, register }, all.slice(-2));
     expect(state).toEqual({ ...NO_CHANGE, history: all.slice(-HISTORY_MAX), journals: journals.slice(1) });
     expect(() => read(all)).toThrow('the limit is 32');
   });
@@ -71,24 +90,39 @@ describe('a history', () => {
 
 describe('what is written is read again', () => {
   const register = { promised: classic(3), vote: { ballot: classic(2), successor: third } };
+  const members: ClusterMembers = {
+    number: 3,
+    configuration: 2,
+    members: [{ role: 'learner', id: 2, address: 'b:1', zone: 'b', isPinned: true }],
+    removed: [{ role: 'proposer', id: 1 }],
+    leaderZone: 'b',
+  };
+  const onList = { ...register, vote: { ballot: classic(2), successor: { ...members, number: 4 } } };
 
   test('the state on a disk', () => {
     const journals = [1, 2].map((number) => ({ number, isComplete: number === 1 }));
-    for (const state of [NO_CHANGE, { history: [first, second], journals, register }])
+    const later = [register, onList].map((each) => ({ history: [first, second], journals, members, register: each }));
+    for (const state of [NO_CHANGE, ...later])
       expect(decodeConfigurationState(encodeConfigurationState(state))).toEqual(state);
   });
 
   test('the answers of acceptors', () => {
     const flags = { isMember: true, speaks: false, isComplete: false, holdsPrevious: true, lacksSpace: true };
-    const standing = { acceptor: 4, disk: diskOf(4), number: 2, copied: 5, logs: 7, trouble: 'why', ...flags };
-    expect(
-      codec.readExchanged(codec.writeExchanged({ standing, history: [first, second], proposed: second })),
-    ).toMatchObject({
-      standing,
-      history: [first, second],
-      proposed: second,
-    });
-    for (const each of [register, NO_CHANGE.register].map((it) => ({ ...it, disk: diskOf(1) })))
+    const standing = {
+      acceptor: 4,
+      disk: diskOf(4),
+      number: 2,
+      copied: 5,
+      logs: 7,
+      trouble: 'why',
+      ...flags,
+      memberList: 3,
+      zone: 'a',
+      unwanted: members.removed,
+    };
+    const exchanged = { standing, history: [first, second], proposed: second, members };
+    expect(codec.readExchanged(codec.writeExchanged(exchanged))).toMatchObject(exchanged);
+    for (const each of [register, onList, NO_CHANGE.register].map((it) => ({ ...it, disk: diskOf(1) })))
       expect(codec.readRegister(codec.writeRegister(each))).toEqual(each);
   });
 

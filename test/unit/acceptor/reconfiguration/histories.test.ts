@@ -270,8 +270,7 @@ describe('9: old fast votes are judged by the new quorum system', () => {
 describe('10: a no-op as successor', () => {
   test('cannot be: the successor is in no log, and a ballot that ends after phase 1 leaves its place free', async () => {
     const cluster = await Cluster.formed();
-    const { id } = cluster.newest(1);
-    for (const each of [1, 2, 3]) await cluster.wait(cluster.own(each).peer.ballot(id, classic(7, 2)));
+    await cluster.ballot([1, 2, 3], classic(7, 2));
     await cluster.run(7_000);
     expect([1, 2, 3].map((each) => cluster.own(each).proposed)).toEqual([undefined, undefined, undefined]);
     const second = await cluster.replace(3);
@@ -288,8 +287,8 @@ describe('11: a successor of a stale parent', () => {
     const [one, other] = [await cluster.plan({ add: add.slice(0, 1) }), await cluster.plan({ add: add.slice(1) })];
     const afterOne = successorOf(one, other);
     const vote = (id: string, successor = afterOne): Promise<unknown> =>
-      cluster.wait(cluster.own(2).peer.ballot(id, classic(9), successor));
-    await expect(vote(first.id)).rejects.toThrow('is not in configuration');
+      cluster.wait(cluster.own(2).peer.ballot({ configuration: id, memberList: 0 }, classic(9), successor));
+    await expect(vote(first.id)).rejects.toThrow('does not follow the present configuration');
     await expect(vote(one.id)).rejects.toThrow('is not in configuration');
     await cluster.complete(await cluster.wait(cluster.own(1).changes.change(one, 'a test')));
     await expect(vote(first.id, other)).rejects.toThrow('is not in configuration');
@@ -313,7 +312,7 @@ describe('12: a dead successor', () => {
 
   test('is not finished if its members die after a vote, and gives way to another change if it cannot be chosen', async () => {
     const [cluster, dead] = await planned();
-    await cluster.wait(cluster.own(1).peer.ballot(dead.previous, classic(1), dead));
+    await cluster.ballot([1], classic(1), dead);
     await cluster.run(3_500);
     expect(await cluster.find([1, 2])).toBe('-');
     expect((await cluster.change({ add: await cluster.newcomers(6) })).change).toBe('add 6');
@@ -321,7 +320,7 @@ describe('12: a dead successor', () => {
 
   test('stands in the way of other changes if it may be chosen, and the error names the way out', async () => {
     const [cluster, dead] = await planned();
-    for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(dead.previous, classic(1), dead));
+    await cluster.ballot([1, 2], classic(1), dead);
     await expect(cluster.change({ add: await cluster.newcomers(6) })).rejects.toThrow(
       /configuration 2 \(.*\) may be chosen.*acceptor 4: no connection.*with their disks.*synodctl cluster restore/,
     );
@@ -333,7 +332,7 @@ describe('12: a dead successor', () => {
     async (change) => {
       const [cluster, plan] = await planned();
       const dead = successorOf(cluster.own(1).history[0]!, { ...plan, change });
-      for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(dead.previous, classic(1), dead));
+      await cluster.ballot([1, 2], classic(1), dead);
       await expect(cluster.change({ add: await cluster.newcomers(6) })).rejects.toThrow(
         'configuration 2 (add 4, add 5, remove 2, remove 3) may be chosen',
       );
@@ -449,27 +448,24 @@ test('a closed part waits for no learner after a restart, or nobody could inheri
 });
 
 describe('16: a forgotten learner disk', () => {
-  /** Two disks hold the log in C1. One is lost, and the other one tells the new member what it holds. */
-  async function floorOfNewMember(reporting: string[]): Promise<number | undefined> {
+  /** Two disks hold the log in C1. That of learner 2 is lost, and learner 1 tells the new member what it holds. */
+  async function floorOfNewMember(reporting: number[]): Promise<number | undefined> {
     const cluster = await Cluster.formed({ machine: { trimMs: 100 } });
-    const tell = (id: number, disk: string): void => {
-      const message = { kind: 'held', log: LOG, held: 1, agreed: 1 } as const;
-      cluster.own(id).core!.post({ kind: 'learner', from: disk, disk, message });
-    };
+    const held = { kind: 'held', log: LOG, held: 1, agreed: 1 } as const;
     await cluster.vote([1, 2], 'v');
-    for (const id of [1, 2]) tell(id, 'lost');
+    for (const id of [1, 2]) cluster.report(id, [2], held);
     await cluster.complete(await cluster.replace(3));
-    for (const disk of reporting) tell(3, disk);
+    cluster.report(3, reporting, held);
     await cluster.run(1_100);
     return [...cluster.own(3).core!.machine.state.status([LOG])][0]?.floor;
   }
 
   test('what learners hold is not inherited, so the last copy is not trimmed', async () => {
-    expect(await floorOfNewMember(['last'])).toBe(0);
+    expect(await floorOfNewMember([1])).toBe(0);
   });
 
   test('control: if the report of the lost disk were inherited, it would be', async () => {
-    expect(await floorOfNewMember(['last', 'lost'])).toBe(1);
+    expect(await floorOfNewMember([1, 2])).toBe(1);
   });
 });
 
@@ -513,7 +509,7 @@ describe('a disk that went back to before a change', () => {
   async function toldToLearnerAlone(): Promise<{ cluster: Cluster; hello: Header }> {
     const cluster = await Cluster.formed();
     const chosen = await cluster.plan({ add: await cluster.newcomers(4) });
-    for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(chosen.previous, classic(1), chosen));
+    await cluster.ballot([1, 2], classic(1), chosen);
     cluster.stop(1);
     const header = { cluster: '', configuration: '', role: 'learner', id: 1, incarnation: undefined } as const;
     return { cluster, hello: headerIn(header, chosen) };

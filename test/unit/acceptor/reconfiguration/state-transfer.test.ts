@@ -51,8 +51,7 @@ describe('a member inherits', () => {
   test('the greatest floor, and nothing below it', async () => {
     const cluster = await Cluster.formed({ machine: { trimMs: 50 } });
     await cluster.vote([1, 2], 'a b c');
-    const message = { kind: 'held', log: LOG, held: 2, agreed: 2 } as const;
-    for (const disk of ['one', 'two']) cluster.own(1).core!.post({ kind: 'learner', from: disk, disk, message });
+    cluster.report(1, [1, 2], { kind: 'held', log: LOG, held: 2, agreed: 2 });
     await cluster.run(200);
     await cluster.complete(await cluster.replace(3));
     expect([...cluster.own(3).core!.machine.state.status()]).toMatchObject([{ floor: 2, highest: 2 }]);
