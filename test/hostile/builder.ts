@@ -196,10 +196,12 @@ export class Builder {
     if (type === 'synod.v1.ProposeStreamHello' || type === 'synod.v1.OpenSessionRequest') set('protocol', number(2));
     if (type === 'synod.v1.PlanRequest')
       for (const name of [/^replace$/, /^add$/, /^remove$/]) if (this.#prng.chance(0.7)) leaveOut(name);
-    if (type === 'synod.v1.BallotRequest' && this.#prng.chance(0.5)) leaveOut(/^successor$/);
+    if (type === 'synod.v1.ChangeMembersRequest' && this.#prng.chance(0.5)) leaveOut(/^(add|remove)$/);
+    if (type === 'synod.v1.BallotRequest')
+      leaveOut(this.#prng.pick([/^members$/, /^successor$/, /^(successor|members)$/]));
     if (type === 'synod.v1.ExchangeRequest' && this.#prng.chance(0.7)) {
       const told = parts.find(({ name }) => name === 'history')!;
-      leaveOut(/^history$/);
+      leaveOut(/^(history|members)$/);
       parts.push(...this.#known.history.map((each) => ({ ...told, value: configurationTree(each) })));
     }
     if (type === 'synod.v1.Proposals') {
@@ -244,6 +246,7 @@ export class Builder {
     if (type === 'synod.v1.MachineVersion') return 'counters';
     if (name === 'machine') return this.#prng.pick(['counters', 'retention']);
     if (name === 'after') return '';
+    if (name === 'zone' || name === 'leaderZone') return this.#prng.pick(['', 'a', 'b']);
     if (name === 'quorum') return this.#prng.pick(QUORUMS);
     if (name === 'address') return this.#prng.pick(this.#known.members).address;
     return this.#prng.pick(this.#logs);
@@ -305,6 +308,8 @@ export class Builder {
         return type === 'synod.v1.Newcomer' ? 1 + prng.below(5) : 0;
       case 'number':
         return this.#present.number;
+      case 'memberList':
+        return this.#known.memberList;
       case 'timeoutMs':
         return 1_000;
       default:

@@ -67,12 +67,15 @@ export async function attackAll({
 const CORRECT_MAX = 100;
 
 /** The paths of methods that take no request at all: then wrong requests would show nothing. */
-export async function deafMethods(known: Known, from: number): Promise<string[]> {
+export async function deafMethods(learn: () => Promise<Known>, from: number): Promise<string[]> {
+  let known = await learn();
   const caller = new Caller(known.secret);
   const deaf: string[] = [];
   for (const method of METHODS) {
     let isHeard = false;
     for (let i = 0; i < CORRECT_MAX && !isHeard; i++) {
+      // An invented member that has connected may join the list, and a ballot must name the newest list.
+      if (i % 10 === 9) known = await learn();
       const attack = attackOf(from + i, known, { methods: [method], isCorrect: true });
       isHeard = (await perform(attack, caller, known))?.code === STATUS.OK;
     }

@@ -61,7 +61,7 @@ test(
 );
 
 test('every method takes requests without mistakes (control)', async () => {
-  expect(await deafMethods(await learn(harness), 1)).toEqual([]);
+  expect(await deafMethods(() => learn(harness), 1)).toEqual([]);
 });
 
 test('afterwards, every proposer takes proposals for new logs, and every learner shows them', async () => {

@@ -36,6 +36,8 @@ export interface Known {
   readonly configuration: Buffer;
   /** The present configuration last. */
   readonly history: readonly Configuration[];
+  /** The number of the newest list of members. */
+  readonly memberList: number;
   readonly secret: string;
   readonly members: readonly KnownMember[];
   /** Where a store is attacked. Then `members` are the learners, with the addresses of that store. */
@@ -47,7 +49,8 @@ export async function learn(harness: Harness): Promise<Known> {
   const request = { header: clientHeader() };
   const patience = { timeoutMs: 60_000 };
   const acceptor = harness.at(harness.member('acceptor', 1).grpc);
-  const history = readHistory((await acceptor.unary(ConfigurationServiceService.get, request, patience)).history);
+  const told = await acceptor.unary(ConfigurationServiceService.get, request, patience);
+  const [history, memberList] = [readHistory(told.history), told.members?.number ?? 0];
   const configuration = Buffer.from(history[0]!.id, 'hex');
   const members = await Promise.all(
     cluster.members.map(async ({ role, id, grpc: address }): Promise<KnownMember> => {
@@ -65,5 +68,5 @@ export async function learn(harness: Harness): Promise<Known> {
       return { role, id, address, incarnation: Buffer.from(header!.incarnation) };
     }),
   );
-  return { cluster: cluster.id, configuration, history, secret: cluster.secret, members };
+  return { cluster: cluster.id, configuration, history, memberList, secret: cluster.secret, members };
 }

@@ -2,13 +2,17 @@
  * What a member can do to a cluster with correct messages, because members believe one another (docs/run/security.md). A fuzzer that said such
  * things would find nothing else, so these messages are left out. Everything else must do no harm.
  */
+import { isConfiguration } from '../../shared/membership/successor.ts';
 import { readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
 import { readAddress } from '../../shared/wire/codec/fields.ts';
 import { readRemembered } from '../../shared/wire/codec/introduction.ts';
+import { readListedMembers, readMemberNames, readMembers } from '../../shared/wire/codec/members.ts';
+import { readSuccessor } from '../../shared/wire/codec/succession.ts';
 import { FollowRequest, Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService, IntroduceRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import {
   BallotRequest,
+  ChangeMembersRequest,
   ChangeRequest,
   ConfigurationServiceService,
   ExchangeRequest,
@@ -44,6 +48,11 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
   // An operator may change the acceptors.
   [ConfigurationServiceService.change.path]: (frame, { history }) =>
     readConfiguration(ChangeRequest.decode(frame).successor).previous === history.at(-1)?.id,
+  // An operator may remove members, and add some at any address, which the others then call. No test may call strangers.
+  [ConfigurationServiceService.changeMembers.path]: (frame) => {
+    const { add, remove } = ChangeMembersRequest.decode(frame);
+    return readListedMembers(add, 'add').length + readMemberNames(remove, 'remove').length > 0;
+  },
   // The acceptor calls any address that an operator names. No test may call strangers.
   [ConfigurationServiceService.plan.path]: (frame, { members }) => {
     const { replace, add } = PlanRequest.decode(frame);
@@ -56,13 +65,18 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
   [LearnerServiceService.reach.path]: namesStranger,
   // An acceptor that has voted for a successor has it chosen.
   [ConfigurationServiceService.ballot.path]: (frame, { history }) => {
-    const { number, previous } = readConfiguration(BallotRequest.decode(frame).successor);
+    const successor = readSuccessor(BallotRequest.decode(frame));
     const present = history.at(-1)!;
-    return number === present.number + 1 && previous === present.id;
+    if (successor === undefined) return false;
+    if (!isConfiguration(successor)) return successor.configuration === present.number;
+    return successor.number === present.number + 1 && successor.previous === present.id;
   },
-  // An acceptor closes its configuration when another says that a later one is chosen.
-  [ConfigurationServiceService.exchange.path]: (frame, { history }) =>
-    readHistory(ExchangeRequest.decode(frame).history).some(({ number }) => number > history.at(-1)!.number),
+  // An acceptor closes its configuration when another says that a later one is chosen, and takes a later list of members in the same way.
+  [ConfigurationServiceService.exchange.path]: (frame, { history }) => {
+    const { history: told, members } = ExchangeRequest.decode(frame);
+    const hasList = members !== undefined && readMembers(members).number > 0;
+    return hasList || readHistory(told).some(({ number }) => number > history.at(-1)!.number);
+  },
   // Faults are made for members that are not there.
   [FaultServiceService.add.path]: (frame) =>
     FaultServiceAddRequest.decode(frame).fault?.peers.some(({ id }) => id < 50) === true,

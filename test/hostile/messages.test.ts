@@ -25,6 +25,7 @@ const byAcceptor = (of: (id: number) => string): Map<number, string> => new Map(
 const KNOWN: Known = {
   cluster: 'test',
   configuration: Buffer.alloc(8, 1),
+  memberList: 1,
   history: [
     firstConfiguration(
       '01'.repeat(8),
