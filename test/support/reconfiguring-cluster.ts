@@ -324,7 +324,7 @@ export class Cluster {
       log: { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) },
       wallNow: () => this.clock.now(),
       soon,
-      connected: this.#settings.connected,
+      ...(this.#settings.connected && { connected: this.#settings.connected }),
       peer: (to) => this.#peer(id, to, disk),
       unreached: ({ present, planned }) =>
         Promise.resolve([...this.objections, ...newcomersOf(present, planned).flatMap((each) => this.unreached(each))]),

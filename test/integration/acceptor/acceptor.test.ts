@@ -8,7 +8,6 @@ import { keptBecause } from '../../../services/acceptor/grpc/status.ts';
 import { AcceptorServiceService as Service } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import { FAST } from '../../../shared/paxos/ballot.ts';
-import { bytesOf } from '../../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { until } from '../../support/until.ts';
@@ -20,7 +19,6 @@ import {
   cleanUp,
   configOf,
   follow,
-  LEARNER_DISK,
   openSession,
   prepare,
   proposer,
@@ -104,46 +102,6 @@ describe('unary calls', () => {
     };
     expect(keptWith(235, 233)).toBe('slots 233 to 236: held by 0 of 2 learner disks');
     expect(keptWith(237)).toBe('slots 0 to 236: held by 1 of 2 learner disks');
-  });
-
-  test('Forget says whether the learner disk was known, and journals nothing for one that is not (R14)', async () => {
-    const connection = to((await start()).acceptor);
-    await callPrepare(connection, prepare(1));
-    await callAccept(connection, accept(1, 0, ['x']));
-    const forget = (disk: string): Promise<unknown> => {
-      const request = { header: undefined, learnerDisk: bytesOf(disk, 16, 'disk'), force: true };
-      return connection.unary(Service.forget, request, { timeoutMs: 60_000 });
-    };
-    const newest = async (): Promise<number | undefined> =>
-      (await connection.unary(Service.status, { header: undefined }, { timeoutMs: 60_000 })).journal?.synced;
-    const before = await newest();
-    expect(await forget('cd'.repeat(16))).toEqual({ known: false, lost: [] });
-    expect(await newest()).toBe(before);
-    // Control: one that holds something is forgotten, and known to be so when it is asked for again.
-    const follower = follow(connection);
-    await until(() => follower.welcomes.length > 0);
-    follower.send({ kind: 'held', log: 'a', held: 1, agreed: 0 });
-    const all = { header: undefined, log: 'a', after: '', limit: 0, all: false };
-    const holders = async (): Promise<number> =>
-      (await connection.unary(Service.logs, all, { timeoutMs: 60_000 })).logs[0]?.holders.length ?? 0;
-    for (let asked = 0; (await holders()) !== 1; asked++) expect(asked).toBeLessThan(1_000);
-    // While it runs, it would report again.
-    await expect(forget(LEARNER_DISK)).rejects.toMatchObject({
-      code: 'FAILED_PRECONDITION',
-      outcome: 'none',
-      message: expect.stringContaining('just paused): end its process first') as unknown,
-    });
-    follower.stop();
-    while ((await forget(LEARNER_DISK).catch(() => undefined)) === undefined);
-    // One record when it came, and one now.
-    expect([await holders(), await newest()]).toEqual([0, (before ?? -1) + 2]);
-    expect(await forget(LEARNER_DISK)).toMatchObject({ known: true });
-    expect(await newest()).toBe((before ?? -1) + 2);
-    // A learner that comes again on it counts again.
-    const again = follow(connection);
-    await until(() => again.welcomes.length > 0);
-    again.send({ kind: 'held', log: 'a', held: 1, agreed: 0 });
-    for (let asked = 0; (await holders()) !== 1; asked++) expect(asked).toBeLessThan(1_000);
   });
 
   test('a negative slot, a log without a name, an empty batch and a foreign ballot are refused with outcome none', async () => {

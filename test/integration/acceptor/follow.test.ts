@@ -83,20 +83,6 @@ test('what two learner disks hold and agree on is dropped, and its floor told', 
   expect(refused.answer).toMatchObject({ $case: 'rejected', value: { floor: 2 } });
 });
 
-test('a learner that --learners does not name is served, but what it holds or has ended does not count', async () => {
-  const { acceptor } = await start(configOf({ learners: '1=127.0.0.1:1' }));
-  await callAccept(to(acceptor), accept(1, 0, ['x', 'y']));
-  const holdersAfter = async (id: number): Promise<number | undefined> => {
-    const learner = follow(to(acceptor), { learnerDisk: `0${id}`.repeat(16) }, id);
-    learner.send({ kind: 'held', log: 'a', held: 2, agreed: 2 });
-    learner.send({ kind: 'ended', log: 'a' });
-    learner.send({ kind: 'tip?', log: 'a', id: 1 });
-    await until(() => learner.received.some((m) => m.kind === 'tip'));
-    return [...acceptor.core.machine.state.status()][0]?.holders.length;
-  };
-  expect([await holdersAfter(7), await holdersAfter(8)]).toEqual([0, 0]);
-});
-
 test('a learner that does not read leaves nothing behind for the logs that it makes up (R14)', async () => {
   const { acceptor } = await start(configOf({}, { memory: 1 << 20 }));
   const slow = follow(to(acceptor, { receiveWindowBytes: 65_536 }));

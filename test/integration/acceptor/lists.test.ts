@@ -4,8 +4,6 @@
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import type { AcceptorConfig } from '../../../services/acceptor/config.ts';
-import type { Io } from '../../../services/cli/io.ts';
-import { run } from '../../../services/cli/program.ts';
 import type { Introduction } from '../../../shared/membership/introduction.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
@@ -53,16 +51,15 @@ describe('a stream of a learner', () => {
     return learner;
   }
 
-  test('is served, but counts for nothing if it is not listed, and synodctl status says so', async () => {
+  test('is refused with the remedy if it is not listed, and its report counts for nothing', async () => {
     const started = await acceptorWithValues();
-    const stray = await holder(started, 2);
-    stray.send({ kind: 'ended', log: 'a' }, { kind: 'tip?', log: 'a', id: 2 });
-    await until(() => stray.received.some((m) => m.kind === 'tip' && m.id === 2));
+    expect((await holder(started, 2)).errors).toMatchObject([
+      {
+        code: 'FAILED_PRECONDITION',
+        message: expect.stringMatching(/^learner 2 is not on the list.*synodctl host add/),
+      },
+    ]);
     expect([...started.acceptor.core.machine.state.status()]).toMatchObject([{ log: 'a', floor: 0, holders: [] }]);
-    const out: string[] = [];
-    const io = { out: (line: string) => out.push(line), env: {}, signal: new AbortController().signal };
-    await run(['status', '--endpoints', `acceptor=${started.acceptor.address}`], io as unknown as Io);
-    expect(out.map((line) => line.trim()).join(' ')).toContain('learner 2 is NOT LISTED, so its disk does not count');
     // The control.
     await holder(started, 1);
     await until(() => floorOf(started) === 2);

@@ -8,7 +8,6 @@ import type { Succession } from '../../../services/acceptor/reconfiguration/chan
 import { firstConfiguration } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { realClock } from '../../../shared/process/clock.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import { Link, Role } from '../../../shared/wire/gen/synod/v1/common.ts';
@@ -81,19 +80,10 @@ async function addressOf({ hears = '', reaches = '', silent = '', isMute = false
 }
 
 async function objectionsOf(change: Succession, proposers: Fake[], learners: Fake[]): Promise<string[]> {
-  const directoryOf = async (fakes: Fake[]): Promise<Directory> => {
-    const addresses = await Promise.all(fakes.map(addressOf));
-    return {
-      isAsked: true,
-      members: new Map(addresses.map((address, at) => [at + 1, address])),
-    } as unknown as Directory;
-  };
-  return objectionsTo(
-    change,
-    { proposer: await directoryOf(proposers), learner: await directoryOf(learners) },
-    HOST,
-    ANSWER_MS,
-  );
+  const serve = async (fakes: Fake[]) =>
+    new Map((await Promise.all(fakes.map(addressOf))).map((address, at) => [at + 1, address]));
+  const addresses = { proposer: await serve(proposers), learner: await serve(learners) };
+  return objectionsTo(change, (role) => addresses[role], HOST, ANSWER_MS);
 }
 
 test.each<[string, string, string, Fake[], RegExp[]]>([

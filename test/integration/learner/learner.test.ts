@@ -358,49 +358,31 @@ describe('for operators', () => {
     expect([backup, backupExpected]).toEqual([undefined, false]);
   });
 
-  test('a learner forgets one disk at a time: its calls go before those of clients at the acceptors', async () => {
+  test('ForgetLearner goes on to the next acceptor while one is unavailable, but not after a refusal', async () => {
     await untilReady();
-    const request = { header: undefined, learnerDisk: Buffer.alloc(16, 0xd8), learner: 0, force: false };
-    const all = await Promise.allSettled(
-      Array.from({ length: 20 }, () => client.unary(service.forgetLearner, request, call)),
-    );
-    const reasons = all.flatMap((each) => (each.status === 'rejected' ? [String(each.reason)] : []));
-    expect(reasons).toContainEqual(expect.stringContaining('is forgetting another disk'));
-    await expect(client.unary(service.forgetLearner, request, call)).resolves.toMatchObject({ missing: [] });
-  });
-
-  test('forgetting another learner asks all acceptors, and passes their refusal on', async () => {
-    await untilReady();
-    const disk = 'd7'.repeat(16);
-    const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: false };
-    const done = await client.unary(service.forgetLearner, request, call);
-    expect(done).toMatchObject({ acceptors: [1, 2, 3], missing: [] });
-    expect(cluster.acceptors.every((a) => a.forgotten.includes(disk))).toBe(true);
-    const own = { ...request, learnerDisk: Buffer.alloc(0), learner: 1 };
-    await expect(client.unary(service.forgetLearner, own, call)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' });
-    const unheard = client.unary(service.forgetLearner, { ...own, learner: 7 }, call);
-    await expect(unheard).rejects.toThrow(/which disk learner 7 has is not known: no acceptor.*has recorded it/);
-  });
-
-  test('a disk that no acceptor knows is not forgotten; one that one of them knows is', async () => {
-    const disk = 'e5'.repeat(16);
-    const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: true };
-    for (const acceptor of cluster.acceptors) acceptor.unknownDisks.add(disk);
-    await expect(client.unary(service.forgetLearner, request, call)).rejects.toMatchObject({
-      code: 'NOT_FOUND',
-      outcome: 'none',
-      message: expect.stringMatching(/no acceptor counts on disk e5/) as unknown,
+    await until(() => cluster.acceptors.every(({ followers }) => followers === 1));
+    const request = { header: undefined, learnerDisk: Buffer.alloc(0), learner: 2, force: true };
+    const forget = (...codes: ('UNAVAILABLE' | 'NOT_FOUND' | undefined)[]) => {
+      for (const [at, acceptor] of cluster.acceptors.entries())
+        acceptor.onForget = ({ learnerDisk, learner: id, force }) => {
+          if (codes[at] !== undefined) throw new SynodError(codes[at], 'no');
+          return {
+            learnerDisk,
+            acceptors: [acceptor.id],
+            missing: [],
+            freed: [],
+            lost: [`${id} ${force}`],
+            keptBecause: '',
+          };
+        };
+      return client.unary(service.forgetLearner, request, call);
+    };
+    expect(await forget('UNAVAILABLE')).toMatchObject({ acceptors: [2], lost: ['2 true'] });
+    await expect(forget('NOT_FOUND')).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'none' });
+    await expect(forget('UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE')).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      outcome: 'unknown',
     });
-    cluster.acceptors[2]?.unknownDisks.delete(disk);
-    expect(await client.unary(service.forgetLearner, request, call)).toMatchObject({ acceptors: [1, 2, 3] });
-  });
-
-  test('forget is UNAVAILABLE, not NOT_FOUND, if no acceptor answers', async () => {
-    const request = { header: undefined, learnerDisk: Buffer.alloc(16, 0xe6), learner: 0, force: true };
-    for (const acceptor of cluster.acceptors) acceptor.forgetRefusal = new SynodError('UNAVAILABLE', 'it is away');
-    const refused: unknown = await client.unary(service.forgetLearner, request, call).catch((error: unknown) => error);
-    for (const acceptor of cluster.acceptors) acceptor.forgetRefusal = undefined;
-    expect(refused).toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
   });
 
   test('an error for a log that is not known says so of the cluster only where a quorum was asked', async () => {

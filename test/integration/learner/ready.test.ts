@@ -59,7 +59,7 @@ test('a learner that DNS has not listed yet is told so, and not to check its set
       const stream = client.bidi(service.compare).on('error', ({ message }) => resolve(message));
       stream.resume().write({ hello, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] });
     });
-  expect(await refusal()).toContain('UNAVAILABLE: DNS has not named learner 2 here yet');
+  expect(await refusal()).toContain('UNAVAILABLE: learner 2 is not known here yet');
   // It may have got the address that another one had.
   expect(await refusal(1)).toContain('DNS may be late');
 });
@@ -77,8 +77,9 @@ test('a learner whose peer is away waits for the logs that it lacks, but not for
   expect((await ask()).why).toContain('1 to go, such as log "x"');
 });
 
-test('an empty learner is not ready while acceptors know the disk of a learner that DNS does not list, until that disk is forgotten', async () => {
+test('an empty learner is not ready while a listed learner is missing from DNS, until that one leaves the list', async () => {
   await startCluster();
+  for (const acceptor of cluster.acceptors) acceptor.listLearners([1, 2]);
   const { disk } = (await cluster.startLearner(2)).replica.identity;
   cluster.vote('x', 0, [open(), noOp()]);
   await passUntil(() => cluster.acceptors.every(({ held }) => held.get(disk)?.get('x')?.held === 2));
@@ -99,14 +100,11 @@ test('an empty learner is not ready while acceptors know the disk of a learner t
       clock.advance(500);
     }
   };
-  expect(await saidOnce(({ lost, why }) => lost.length > 0 || why.includes(disk))).toEqual({
+  expect(await saidOnce(({ lost, why }) => lost.length > 0 || why.includes('forget'))).toEqual({
     lost: [],
-    why: expect.stringMatching(
-      `1 to go.*log "x".*learner 2, which DNS does not list.*synodctl learner forget ${disk} --force`,
-    ),
+    why: expect.stringMatching('1 to go.*log "x".*learner 2 is not connected.*synodctl learner forget 2 --force'),
   });
-  const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: true };
-  await cluster.client(empty).unary(service.forgetLearner, request, CALL);
+  for (const acceptor of cluster.acceptors) acceptor.listLearners([1]);
   expect(await saidOnce(({ why }) => why === '')).toEqual({ lost: ['x'], why: '' });
   // The clock stands still, so a read that waited would never end.
   const read = { header: undefined, log: 'x', from: 0, to: 1, limit: 1, linearizable: true, all: true };

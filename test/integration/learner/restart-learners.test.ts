@@ -2,6 +2,8 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
+import { listedIds } from '../../../shared/membership/member-list.ts';
+import { cleanUp, follow, to } from '../../support/grpc-acceptors.ts';
 import { InProcessCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 
@@ -9,7 +11,10 @@ const IDS = [1, 2, 3];
 const DISK = 'dd'.repeat(16);
 
 let cluster: InProcessCluster;
-afterEach(() => cluster.end());
+afterEach(async () => {
+  await cleanUp();
+  await cluster.end();
+});
 
 test.each([
   ['number', '2'],
@@ -25,7 +30,13 @@ test.each([
   const followed = (): boolean => acceptors().every(({ followers }) => followers.size === 1);
   await restart();
   await until(followed);
-  for (const { core } of acceptors()) core.post({ kind: 'learner-joined', from: 'f-', learner: 2, disk: DISK });
+  const header = { ...cluster.learner.host.header, id: 2 };
+  const streams = acceptors().map((each) => follow(to(each), { header, learnerDisk: DISK, acceptor: each.core.id }));
+  await until(() => streams.every(({ welcomes }) => welcomes.length > 0));
+  await until(() =>
+    acceptors().every(({ configurations: { members } }) => listedIds(members.chosen, 'learner').includes(2)),
+  );
+  await cleanUp();
   await restart();
   await until(() => acceptors().every(({ configurations }) => configurations.silentBecause?.includes('Missing: 2.')));
 

@@ -147,7 +147,7 @@ describe('peers', () => {
   test.each([
     ['another cluster', { cluster: 'other' }, 'FAILED_PRECONDITION', '"other"'],
     ['another configuration', { configuration: 'ab'.repeat(8) }, 'FAILED_PRECONDITION', 'abababab'],
-    ['a proposer that nobody configured', { id: 9 }, 'FAILED_PRECONDITION', 'proposer 9'],
+    ['a proposer that is not listed yet', { id: 9 }, 'UNAVAILABLE', 'proposer 9 is not known here yet'],
     ['a proposer with the same id', { id: 1 }, 'FAILED_PRECONDITION', 'same --id'],
   ] as const)('%s is refused at its hello', async (_, change, code, text) => {
     const proposer = await cluster.startProposer(1);
