@@ -57,6 +57,12 @@ export function scale(from: number, to: number): Scenario {
       await until(`there are ${to} pods`, async () => (await kube.pods(pods)).length === to);
       const ids = Array.from({ length: to }, (_, at) => at + 1);
       assert.deepEqual((await kube.status())?.configuration?.acceptors, ids);
+      // The chart scales the learners with the acceptors. One that stayed on the list of members would be shown as missing.
+      const learners = Number(await kube.kubectl('get statefulset synod-learner --output=jsonpath={.spec.replicas}'));
+      await until(`the cluster has ${learners} learners, and no others`, async () => {
+        const listed = (await kube.status())?.members.filter(({ role }) => role === 'learner') ?? [];
+        return listed.length === learners && listed.every(({ state }) => state === 'ready');
+      });
     },
   };
 }
