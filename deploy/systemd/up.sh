@@ -85,6 +85,13 @@ done
 
 # The lists below are split at spaces on purpose: hosts, zones and the names of directories have none.
 if grep -qs '"isFinished"' "$dir/init.json" && [ -f "$dir/hosts.txt" ]; then
+  for host in $(hosts_in .); do
+    # shellcheck disable=SC2086
+    printf '%s\n' "$@" $witnesses | sed 's/.*=//' | grep -qixF "$host" || {
+      echo "up.sh: $host is not named: name it, or first use synodctl host remove or host replace (docs/run/hosts.md)" >&2
+      exit 1
+    }
+  done
   new=''
   for host; do if is_new "$host"; then new="$new $host"; fi; done
   for host in $witnesses; do if is_new "$host"; then new="$new --witness $host"; fi; done

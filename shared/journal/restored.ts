@@ -21,6 +21,8 @@ export interface RestoredAcceptor {
   readonly disks: Disks;
   /** Every log with its end: all slots below are chosen, and a learner holds them. */
   readonly ends: ReadonlyMap<string, number>;
+  /** The learner that holds them. The acceptor's first start waits for it, so no list of members is chosen without it (R18). */
+  readonly holder: { readonly learner: number; readonly disk: string };
   /** The tombstones of logs that were ended. */
   readonly ended: readonly string[];
   /** 64 random bits as 16 hex digits, never used by any start of a proposer. */
@@ -47,11 +49,12 @@ const AT_ONCE = 1_000;
  * on a folder without one. Resolves with the record that the restored learner must keep about this acceptor.
  */
 export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Promise<Remembered> {
-  const { owner, disks, ends, ended, incarnation } = acceptor;
+  const { owner, disks, ends, holder, ended, incarnation } = acceptor;
   const id = disks.get(owner.id);
   assert(id !== undefined, 'R5', () => `acceptor ${owner.id} is not on the roster that is restored`);
   await requireUnused(disk, owner.role);
   const records = [
+    encodeRecord({ kind: 'learner', ...holder }),
     ...[...ends].map(([log, end]) => recordOf(log, end, incarnation)),
     ...Array.from(tombstonePages(ended), (tombstones) => encodeRecord({ kind: 'tombstones', tombstones })),
   ];

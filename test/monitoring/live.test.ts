@@ -41,7 +41,12 @@ there('on a cluster to which everything is done', () => {
 
   beforeAll(async () => {
     await built();
-    harness = await Harness.start({ faults: true, roleArguments: { proposer: ['--probe-interval', '1s'] } });
+    const roleArguments = {
+      acceptor: ['--zone', 'a'],
+      proposer: ['--zone', 'b', '--probe-interval', '1s'],
+      learner: ['--zone', 'c'],
+    };
+    harness = await Harness.start({ faults: true, roleArguments });
     const { cluster, folder } = harness;
     const configFile = join(folder, 'prometheus.yaml');
     const targets = cluster.members.map(({ http }) => http);

@@ -52,7 +52,7 @@ describe('npm run monitor', () => {
 
   test('says how to get the certificate of Prometheus where the cluster has none', async () => {
     const options = readOptions(['--tls', '--data', '/nowhere'], {}) as MonitorOptions;
-    const words = /there is no \/nowhere\/tls\/ca\.crt.*npm start -- --tls/;
+    const words = /there is no \/nowhere\/tls\/prometheus\/ca\.crt.*npm start -- --tls/;
     await expect(startMonitor(options, '.')).rejects.toThrow(words);
   });
 

@@ -37,6 +37,8 @@ export const MAY_STAY_ZERO: readonly string[] = [
   ...of('proposer', 'stopped_logs'),
   ...of('acceptor', 'refused_logs'),
   ...of('learner', 'stuck_logs', 'digest_mismatches', 'stopped_logs', 'disk_nearly_full', 'kv_full'),
+  // Each zone of the workload has all members of one role, so none may fail.
+  ...of('acceptor', 'zone_may_fail'),
   // The workload has no TLS, no change of acceptors and no backup, and delays only what proposers send.
   ...ofAll('certificate_expiry_timestamp_seconds'),
   ...of('acceptor', 'spare', 'logs_to_copy', 'faults_messages_delayed_total'),

@@ -34,7 +34,8 @@ export function connectToStore(address: string, tls?: TlsFiles): StoreLink {
 
 /** A call that hangs is abandoned this early, so that the next one shows when writes are possible again. */
 const CALL_MS = 1_000;
-const PAUSE_MS = 20;
+/** All hosts of a test share one machine. Clients that kept its processors busy would measure the starvation of the members. */
+const PAUSE_MS = 100;
 /** All clients overwrite and read these keys. They are few, so that a stale read meets a newer write. */
 const REGISTERS = ['register/a', 'register/b'];
 

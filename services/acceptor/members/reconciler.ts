@@ -10,9 +10,9 @@ import { applyChange, findMember, hasSameContents, isSameMember } from '../../..
 import type { ClusterMembers, MemberName } from '../../../shared/membership/member-list.ts';
 import type { Standing } from '../../../shared/wire/codec/succession.ts';
 import type { Followers } from '../followers.ts';
-import type { Changes } from '../reconfiguration/changes.ts';
+import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Sessions } from '../sessions.ts';
-import type { ListedMembers } from './listed.ts';
+import { findShortfall } from './survival.ts';
 
 /** A proposer or learner with an open stream to this acceptor. `zone` is the one that it has reported, and may be empty. */
 interface ConnectedMember extends MemberName {
@@ -32,27 +32,35 @@ export interface ReconcilerPorts {
   readonly connected?: () => readonly ConnectedMember[];
 }
 
+type Own = Pick<Configurations, 'members' | 'changes' | 'core' | 'canVote'>;
+
 export class Reconciler {
-  readonly #members: ListedMembers;
-  readonly #changes: Changes;
+  readonly #own: Own;
   readonly #ports: ReconcilerPorts;
   /** The number of ticks for which the list has been out of date. */
   #staleTicks = 0;
   #isBusy = false;
   #lastFailure = '';
 
-  constructor(members: ListedMembers, changes: Changes, ports: ReconcilerPorts) {
-    this.#members = members;
-    this.#changes = changes;
+  constructor(own: Own, ports: ReconcilerPorts) {
+    this.#own = own;
     this.#ports = ports;
   }
 
-  /** The listed members that this acceptor would drop: its settings no longer name them, and they are not connected. */
+  /**
+   * The listed members that this acceptor would drop: its settings no longer name them, and they are not connected. Learners are among
+   * them only once enough of the others hold all trimmed values.
+   */
   get unwanted(): MemberName[] {
+    const { members, core, canVote } = this.#own;
+    const withdrawn = members.chosen.members.filter((member) => members.isWithdrawn(member));
+    if (withdrawn.length === 0 || core === undefined || !canVote) return [];
     const connected = this.#ports.connected?.() ?? [];
-    return this.#members.chosen.members
-      .filter((member) => this.#members.isWithdrawn(member) && !connected.some((each) => isSameMember(each, member)))
-      .map(({ role, id }) => ({ role, id }));
+    const drop = withdrawn.filter((member) => !connected.some((each) => isSameMember(each, member)));
+    const rule = members.holderRule(core.voters, applyChange(members.chosen, { drop }));
+    const learners = connected.flatMap(({ role, id }) => (role === 'learner' ? id : []));
+    const isHeld = findShortfall(core.machine.state, rule, learners) === '';
+    return drop.flatMap(({ role, id }) => (isHeld || role !== 'learner' ? { role, id } : []));
   }
 
   /**
@@ -61,10 +69,10 @@ export class Reconciler {
    */
   tick(present: Configuration, standings: readonly Standing[], position: number): void {
     const { connected, log } = this.#ports;
-    const { proposer, learner } = this.#members.settings;
+    const { proposer, learner } = this.#own.members.settings;
     if (connected === undefined || this.#isBusy || proposer?.isAsked === false || learner?.isAsked === false) return;
     const update = (list: ClusterMembers): ClusterMembers => this.#update(list, present, standings, connected());
-    const { list } = this.#members;
+    const { list } = this.#own.members;
     const canVote = ({ disk }: { readonly disk: string }): boolean =>
       standings.some((standing) => standing.disk === disk && standing.speaks && standing.isComplete);
     const isStale = (list.number === 0 || !hasSameContents(list, update(list))) && holdBothQuorums(present, canVote);
@@ -72,7 +80,7 @@ export class Reconciler {
     if (this.#staleTicks <= position) return;
     this.#staleTicks = 0;
     this.#isBusy = true;
-    this.#changes
+    this.#own.changes
       .changeMembers(update)
       .catch((error: unknown) => {
         if (this.#lastFailure === messageOf(error)) return;
@@ -88,7 +96,7 @@ export class Reconciler {
     standings: readonly Standing[],
     connected: readonly ConnectedMember[],
   ): ClusterMembers {
-    const members = this.#members;
+    const { members } = this.#own;
     const reported = [
       ...standings.flatMap(({ acceptor: id, zone }) => (zone === '' ? [] : ({ role: 'acceptor', id, zone } as const))),
       ...connected.filter((member) => members.findRefusal(member, list) === undefined),
@@ -98,11 +106,13 @@ export class Reconciler {
       const entry = findMember(list, member) ?? members.makeEntry(member);
       return { ...entry, zone: member.zone === '' ? entry.zone : member.zone };
     });
-    // One acceptor with a mistake in its settings must not take members off the list, so all that answer have to agree.
+    // Settings may have a mistake, or be older than a host that is down just now, so every acceptor has to agree.
+    const isUnwanted = (member: MemberName): boolean =>
+      present.members.every(({ disk }) =>
+        standings.find((standing) => standing.disk === disk)?.unwanted.some((each) => isSameMember(each, member)),
+      );
     const drop = list.members.filter((member) =>
-      member.role === 'acceptor'
-        ? !idsOf(present).includes(member.id)
-        : standings.every(({ unwanted }) => unwanted.some((each) => isSameMember(each, member))),
+      member.role === 'acceptor' ? !idsOf(present).includes(member.id) : isUnwanted(member),
     );
     return applyChange(list, { add, drop });
   }

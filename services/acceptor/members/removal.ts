@@ -6,12 +6,13 @@ import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationMember } from '../../../shared/membership/configuration.ts';
 import { applyChange, listedIds } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
-import { countMissing, counts, findSoleZone } from '../../../shared/paxos/acceptor/holders.ts';
+import { counts } from '../../../shared/paxos/acceptor/holders.ts';
 import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
 import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
-import { gather } from '../../../shared/reconfiguration/peer.ts';
+import { CALL_MS, gather } from '../../../shared/reconfiguration/peer.ts';
 import type { Followers } from '../followers.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
+import { findShortfall } from './survival.ts';
 
 /** `holders`: those that stay must meet the rule for holders. `one`: one of them must hold each value. `none`: values may be lost. */
 export type Needed = 'holders' | 'one' | 'none';
@@ -60,11 +61,19 @@ export async function changeMembers(
   const present = own.history.at(-1);
   if (present === undefined || !own.isMember)
     throw new SynodError('UNAVAILABLE', own.silentBecause ?? 'it is a standby');
-  const update = (list: ClusterMembers): ClusterMembers => requireEachRole(list, applyChange(list, change));
   const learners = [...(change.remove ?? []), ...(change.drop ?? [])].flatMap(({ role, id }) =>
     role === 'learner' ? id : [],
   );
-  const leaving = { learners, after: update(own.members.list), needed };
+  const apply = (list: ClusterMembers): ClusterMembers => requireEachRole(list, applyChange(list, change));
+  const leaving = { learners, after: apply(own.members.list), needed };
+  const update = (list: ClusterMembers): ClusterMembers => {
+    // Two removals at different acceptors must not each count on the learner that the other one removes.
+    const listed = listedIds(list, 'learner');
+    const isOvertaken = listedIds(leaving.after, 'learner').some((id) => !listed.includes(id));
+    if (isOvertaken && learners.some((id) => listed.includes(id)))
+      throw new SynodError('UNAVAILABLE', 'another change of the learners came first: try again');
+    return apply(list);
+  };
   const asked = learners.length === 0 ? [] : present.members;
   const { answers } = await gather<Excused & { readonly id: number }>(
     asked.map((member) => [
@@ -108,32 +117,18 @@ export function excuse(own: Configurations, followers: Followers, { learners, af
   if (core === undefined || !own.canVote) return { isFreed, canJudge: false, objection: '', lost: [] };
   const { state } = core.machine;
   const rule = members.holderRule(core.voters, after);
-  const returning = [...followers.status()].find(
-    ({ learner: id }) => learners.includes(id) && members.findRefusal({ role: 'learner', id }, after) === undefined,
+  const connected = [...followers.status()].filter(({ learner }) => learners.includes(learner));
+  const returning = connected.find(
+    ({ learner: id }) => members.findRefusal({ role: 'learner', id }, after) === undefined,
   );
   const required = needed === 'holders' ? rule : { ...rule, count: needed === 'one' ? 1 : 0, zones: [] };
   const objection =
     returning === undefined
       ? findShortfall(state, required, followers.working())
       : `learner ${returning.learner} is still connected (perhaps it is just paused), and would join again: end its process first`;
+  // Learners that still run go on reporting, and floors that rise on their word would make this answer untrue before the list is chosen.
+  if (objection === '' && connected.length > 0) core.post({ kind: 'pause-trimming', ms: 2 * CALL_MS.ballot });
   return { isFreed, canJudge: true, objection, lost: listLost(state, rule) };
-}
-
-/** For people: a log whose trimmed values too few of these learners hold; empty if there is none. */
-function findShortfall(state: AcceptorState, rule: HolderRule, working: readonly number[]): string {
-  for (const log of state.logs.values()) {
-    const holders = state.holdersOfTrimmed(log, working).filter((learner) => counts(rule, learner));
-    if (log.floor === 0 || countMissing(rule, holders) === 0) continue;
-    const few =
-      holders.length < rule.count
-        ? `fewer than ${rule.count} of the learners that stay are`
-        : `outside zone ${findSoleZone(rule, holders) ?? ''}, no learner that stays is`;
-    return (
-      `${few} known to hold log ${JSON.stringify(log.name)} below slot ${log.floor}, which acceptors no longer keep. ` +
-      'Try again once they have caught up, and use --force only if those values may be lost'
-    );
-  }
-  return '';
 }
 
 function listLost(state: AcceptorState, rule: HolderRule): string[] {

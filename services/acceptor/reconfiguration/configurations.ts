@@ -105,7 +105,7 @@ export class Configurations implements Own {
     const recorded = (): number[] =>
       [...this.#epochs.values()].flatMap(({ core }) => [...core.machine.state.learnerDisks.keys()]);
     this.members = new ListedMembers(data.state.members, options.members, recorded);
-    this.#reconciler = new Reconciler(this.members, this.changes, ports);
+    this.#reconciler = new Reconciler(this, ports);
   }
 
   /** Reads the journals. Rejects with what is wrong with them. Call `close` also then. */

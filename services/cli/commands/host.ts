@@ -54,13 +54,17 @@ class Hosts {
     return groupByHost(this.#known).get(host) ?? [];
   }
 
+  isInCluster(member: Member): boolean {
+    return this.layout.members.some((each) => isSameMember(each, member));
+  }
+
   require(host: string): Member[] {
     const members = this.find(host);
     if (members.length > 0) return members;
     const hosts = [...groupByHost(this.#known).keys()].join(', ');
     throw new SynodError(
       'NOT_FOUND',
-      `no member runs on ${host}; it may have been removed already. The hosts are ${hosts}`,
+      `no member runs on ${host}; the hosts are ${hosts}. If it has just been removed, finish with up.sh or synodctl init`,
     );
   }
 
@@ -104,23 +108,30 @@ export async function replaceHost(args: readonly string[], options: HostOptions,
   const [old, next] = parseHosts(args[0] === args[1] ? args.slice(0, 1) : args) as [NamedHost, NamedHost?];
   const hosts = await Hosts.read(options, io);
   if (next === undefined) return changeHosts(hosts.cluster, hosts.layout, { renew: hosts.require(old.host) }, options);
-  const isBegun = hosts.find(next.host).length > 0;
-  const remove = isBegun ? hosts.find(old.host) : hosts.require(old.host);
+  const begun = hosts.find(next.host);
+  const isBegun = begun.length > 0;
+  // A crash may have come after the old host has left, and before the new one was recorded as a full member.
+  const hasJoined = isBegun && begun.every((member) => member.isJoining === true && hosts.isInCluster(member));
+  const remove = hasJoined ? hosts.find(old.host) : hosts.require(old.host);
+  if (begun.some(({ isJoining }) => isJoining !== true))
+    throw new SynodError(
+      'ALREADY_EXISTS',
+      `${next.host} is a host of this cluster already. Name a new machine, or take ${old.host} out with synodctl host remove`,
+    );
   const roles = [...new Set(remove.map(({ role }) => role))];
   const add = hosts.place({ host: next.host, zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone), roles });
   return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
 }
 
 export async function listHosts(options: HostOptions, io: Io): Promise<number> {
-  const { cluster, layout } = await Hosts.read(options, io);
+  const hosts = await Hosts.read(options, io);
+  const { cluster, layout } = hosts;
   const { members } = diagnose({ members: await gather(cluster.context, { all: false, logsMax: 0 }) });
   const isMemberReady = ({ role, id }: Member): boolean =>
     members.some(
       ({ place, id: own, said }) => place.role === role && own === id && typeof said !== 'string' && isReady(said),
     );
-  const joining = (cluster.directory?.members ?? []).filter(
-    (member) => !layout.members.some((each) => isSameMember(each, member)),
-  );
+  const joining = (cluster.directory?.members ?? []).filter((member) => !hosts.isInCluster(member));
   const rows = Array.from(groupByHost([...layout.members, ...joining]), ([host, own]) => {
     const unready = own.filter((member) => !isMemberReady(member));
     const state = own.some((member) => joining.includes(member))

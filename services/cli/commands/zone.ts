@@ -26,7 +26,12 @@ export async function loseZone(zone: string, options: HostOptions, io: Io): Prom
     (member) => !layout.members.some((each) => isSameMember(each, member)),
   );
   const lost = [...layout.members, ...(left ?? [])].filter((member) => member.zone === zone);
-  if (lost.length === 0) throw unknownZone(zone, seen, 'has no member; it may have been declared lost already');
+  if (lost.length === 0)
+    throw unknownZone(
+      zone,
+      seen,
+      'has no member; if it has just been declared lost, finish with up.sh or synodctl init',
+    );
   await requireSilent(zone, lost, cluster);
   const others = idsIn(layout.members, 'acceptor').filter((id) => !idsIn(lost, 'acceptor').includes(id));
   const kept = lost.filter(({ role }) => role === 'acceptor').slice(0, Math.max(0, ACCEPTORS_MIN - others.length));

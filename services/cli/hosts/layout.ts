@@ -5,7 +5,6 @@ import { applyChange, findMember, isSameMember, NO_MEMBERS } from '../../../shar
 import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
 import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
 import { fewLearnersText } from '../../../shared/ops/configuration/words.ts';
-import { groupByHost } from '../../../shared/ops/directory/hosts.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { countText } from '../../../shared/ops/text.ts';
@@ -21,7 +20,6 @@ export interface Layout {
 }
 
 export interface Survival {
-  readonly hosts: number;
   readonly acceptors: number;
   readonly learners: number;
   /** How many machines may be lost, whichever they are. */
@@ -76,7 +74,6 @@ export function judgeLayout({ members, quorum: setting }: Layout): Survival {
   const list = applyChange(NO_MEMBERS, { add });
   const working = { acceptor, proposer, learner, holders: [] };
   return {
-    hosts: groupByHost(members).size,
     acceptors: acceptor.length,
     learners: learner.length,
     machines: Math.max(0, Math.min(toleratedLosses(quorum), learner.length - 1)),
@@ -96,14 +93,11 @@ export function describeSurvival({ machines, zones }: Survival): string {
 export function compareLayouts(before: Survival, after: Survival): string[] {
   const row = (when: string, each: Survival): string[] => [
     when,
-    ...[each.hosts, each.acceptors, each.learners].map(String),
+    ...[each.acceptors, each.learners].map(String),
     describeSurvival(each),
   ];
   return [
-    ...table(
-      ['', 'hosts', 'acceptors', 'learners', 'survives, while all run'],
-      [row('before', before), row('after', after)],
-    ),
+    ...table(['', 'acceptors', 'learners', 'survives, while all run'], [row('before', before), row('after', after)]),
     ...(after.warning === undefined ? [] : [`Warning: ${after.warning}`]),
   ];
 }

@@ -5,7 +5,7 @@ import type { ClusterDirectory } from '../../../shared/ops/directory/directory.t
 import { groupByHost } from '../../../shared/ops/directory/hosts.ts';
 import { nameOf } from '../../../shared/ops/directory/members.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
-import { shellText, showLine } from '../../../shared/ops/text.ts';
+import { countText, shellText, showLine } from '../../../shared/ops/text.ts';
 import { OK } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { requireYes } from '../io.ts';
@@ -70,20 +70,23 @@ export async function changeHosts(
       isRefused ? EXIT.refused : EXIT.unknown,
     );
   }
+  if (directory !== undefined && remove.length > 0) await removeMembers(directory, remove, say);
   if (directory !== undefined && add.length > 0)
     await addMembers(
       directory,
       add.map((member) => ({ ...member, isJoining: undefined })),
       say,
     );
-  if (directory !== undefined && remove.length > 0) await removeMembers(directory, remove, say);
   if (remove.length > 0 && !isLost)
     report('next', `stop the members on ${[...groupByHost(remove).keys()].join(', ')}, and delete their data`);
   if (directory?.hasTls === true && remove.length > 0)
     report('next', 'run up.sh, or copy the directories again, so that all members refuse the revoked certificates');
   if (directory !== undefined && add.length + remove.length > 0)
     report('next', `give your clients the new endpoints, which ${directory.where('connect.sh')} has`);
-  report('finished', `the cluster has ${survives.after.hosts} hosts`);
+  report(
+    'finished',
+    `the cluster has ${countText(survives.after.acceptors, 'acceptor')} and ${countText(survives.after.learners, 'learner')}`,
+  );
   return OK;
 }
 

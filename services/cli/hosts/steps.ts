@@ -96,7 +96,8 @@ export class Steps {
       replace: idsIn(renew, 'acceptor').map((acceptor) => ({ acceptor })),
       quorum,
     };
-    const isNew = wish.add.length + wish.remove.length + wish.replace.length > 0;
+    const isNew =
+      wish.add.length + wish.remove.length + wish.replace.length > 0 || (quorum ?? present.quorum) !== present.quorum;
     if (isNew) await changeAcceptors(wish, { force }, context);
     else await acceptors.done(present);
     // Once all first acceptors are gone, a role that starts finds the others only through a learner that knows them.

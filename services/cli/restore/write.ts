@@ -134,7 +134,11 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
     for (const [id, folder] of folders.acceptors) {
       const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
       const disk = await openFolder(folder);
-      store.known.remember(id, await writeRestored(disk, { owner, disks, ends, ended: filled.ended, incarnation }));
+      const holder = { learner, disk: identity.disk };
+      store.known.remember(
+        id,
+        await writeRestored(disk, { owner, disks, ends, holder, ended: filled.ended, incarnation }),
+      );
     }
     await skipRevisions(store, filled.ends, filled.reached);
     dropLimitCommands(store, filled.ends);

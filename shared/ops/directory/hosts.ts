@@ -1,8 +1,8 @@
 /** Hosts as an operator names them. A host is a machine, and its members are those whose addresses name it. */
+import { isIPv6 } from 'node:net';
 import { DEFAULT_PORT_BASE, FIRST_PORT, ROLES } from '../../client/local-ports.ts';
 import type { RoleName } from '../../client/local-ports.ts';
 import { ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
-import { hostPortText } from '../../process/config/values.ts';
 import { hostsOf } from '../cert/names.ts';
 import { UsageError } from '../usage.ts';
 import { hostOf, nameOf } from './members.ts';
@@ -34,7 +34,7 @@ export function placeMembers({ host, zone, roles }: NamedHost, id: number, prese
   return roles.map((role) => {
     const address = present.find((member) => member.role === role && member.address !== '')?.address;
     const port = address === undefined ? DEFAULT_PORT_BASE + FIRST_PORT[role] : Number(/\d+$/.exec(address));
-    return { role, id, address: hostPortText({ host, port }), ...(zone !== undefined && { zone }) };
+    return { role, id, address: `${isIPv6(host) ? `[${host}]` : host}:${port}`, ...(zone !== undefined && { zone }) };
   });
 }
 

@@ -258,6 +258,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         for (const [owner, { at }] of this.#heard)
           if (this.#now - at > this.#options.graceMs + HEARD_MS) this.#heard.delete(owner);
         return this.#trimming.tick(this.#now);
+      case 'pause-trimming':
+        return this.#trimming.pauseUntil(this.#now + event.ms);
       case 'rewrite':
         return this.#oldVotes.rewrite(event, loaded);
       case 'close':

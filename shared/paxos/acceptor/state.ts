@@ -126,6 +126,7 @@ export class AcceptorState {
   /** `position` is undefined for the records at the head of the journal's oldest segment. */
   restore(record: AcceptorRecord, position: number | undefined): void {
     if (record.kind === 'learner') return this.recordLearner(record);
+    // Only releases up to 0.3.0 write this record.
     if (record.kind === 'forget') return void this.learnerDisks.delete(this.learnerOf(record.learnerDisk) ?? 0);
     if (record.kind === 'ended') return this.end(record.log);
     if (record.kind === 'tombstones') {

@@ -71,6 +71,10 @@ export class Trimming {
     return log;
   }
 
+  pauseUntil(time: number): void {
+    this.#trimAt = time;
+  }
+
   tick(now: number): void {
     if (now - this.#trimAt < this.#options.trimMs) return;
     this.#trimAt = now;

@@ -83,6 +83,8 @@ export type AcceptorEvent =
       readonly coming?: number;
       readonly learners: readonly string[];
     }
+  /** R18: no floor rises for so long, because learners are about to leave the list. */
+  | { readonly kind: 'pause-trimming'; readonly ms: number }
   | { readonly kind: 'tick' };
 
 export type AcceptorEffect =

@@ -31,9 +31,15 @@ describeWith({ missing: machineMissing }, 'up.sh on a running cluster', () => {
     await statusSays('zone east may not fail: no quorum would be left');
   });
 
+  test('changes nothing if a host is missing from its command line', async () => {
+    await machines.installBuild(ROOT, ['10.0.0.4', '10.0.0.5']);
+    const refused = await machines.run(`${UP} ~/prod 10.0.0.1 10.0.0.3 10.0.0.4`);
+    expect(refused).toMatchObject({ code: 1, err: expect.stringContaining('10.0.0.2 is not named') });
+    expect(await machines.sh('ls prod')).not.toContain('acceptor-4');
+  });
+
   test('adds a host and a witness, and restarts nobody', async () => {
     const before = await founderProcesses();
-    await machines.installBuild(ROOT, ['10.0.0.4', '10.0.0.5']);
     await machines.sh(`${UP} --witness cloud=10.0.0.5 ~/prod ${FOUNDERS} west=10.0.0.4`);
     await statusSays('any one of zones cloud, east, west may fail');
     expect(await ctl('host list')).toMatch(/^10\.0\.0\.5 +cloud +acceptor 5 +ready$/m);

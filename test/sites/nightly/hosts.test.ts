@@ -35,7 +35,7 @@ describeWith({ missing: namespacesMissing }, 'hosts that come and go', () => {
     const before = pids(1, 2, 3);
     const added = [await sites.addHost('here'), await sites.addHost('here')];
     const plan = await change('add', ...addresses(4, 5), '--no-wait');
-    expect(plan).toMatch(/before +3 +3 +3 +the loss of any 1 machine\nafter +5 +5 +5 +the loss of any 2 machines/);
+    expect(plan).toMatch(/before +3 +3 +the loss of any 1 machine\nafter +5 +5 +the loss of any 2 machines/);
     for (const each of added) each.start();
     await eventually('the new learner is refused', () =>
       host(4).log.includes('learner 4 is not on the list of members'),
@@ -66,7 +66,11 @@ describeWith({ missing: namespacesMissing }, 'hosts that come and go', () => {
   test('the last founder is destroyed and replaced, and all hosts can then restart at once', async () => {
     await sites.destroy([host(3)]);
     const next = await sites.addHost('here');
+    await expect(change('replace', ...addresses(3, 4), '--yes')).rejects.toThrow('is a host of this cluster already');
     await change('replace', ...addresses(3, 6), '--no-wait');
+    await expect(change('replace', ...addresses(2, 6), '--yes')).rejects.toThrow(
+      `no member runs on ${host(2).address}`,
+    );
     next.start();
     await change('replace', ...addresses(3, 6), '--yes');
     sites.startClients(next);

@@ -41,6 +41,7 @@ async function formed(given: MemberSettings = {}) {
   return {
     cluster,
     connected,
+    followers,
     /** Changes what the settings or DNS say at these acceptors. */
     set: (ids: number[], change: MemberSettings) => {
       for (const id of ids) Object.assign(settings.get(id)!, change);
@@ -124,6 +125,25 @@ describe('the settings and DNS', () => {
     connected.push(learner(2));
     set([3], { learner: fixed(1) });
     expect(await settled()).toBe('p1 l1 l2 l4');
+  });
+
+  test('a learner that the settings no longer name stays until the others hold what is trimmed', async () => {
+    const { cluster, connected, hold, set, settled } = await formed();
+    await cluster.vote(ALL, 'a b');
+    await hold([2, 3], 2);
+    connected.push(learner(1));
+    set(ALL, { learner: fixed(1) });
+    expect(await settled()).toBe('p1 l1 l2 l3');
+    await hold([1], 2);
+    expect(await settled()).toBe('p1 l1');
+  });
+
+  test('a member stays while the only acceptor whose settings name it is down', async () => {
+    const { cluster, set, settled } = await formed();
+    cluster.stop(3);
+    await settled();
+    set([1, 2], { learner: fixed(1, 2) });
+    expect(await settled()).toBe('p1 l1 l2 l3');
   });
 
   test('DNS drops a proposer once it has settled, but never a learner', async () => {
@@ -244,6 +264,29 @@ describe('removing a learner', () => {
     await expect(remove()).rejects.toThrow('acceptor 3 refuses');
     await hold([3], 2, [3]);
     expect(await remove()).toMatchObject({ members: { number: 2 }, judges: ALL, lost: [], keptBecause: '' });
+  });
+
+  test('is not made if another removal has taken the holder that it counted on', async () => {
+    const { cluster, followers, settled } = await trimmed(1, 2);
+    const removeAt = (at: number) =>
+      changeMembers(cluster.own(at), { remove: [learner(at)] }, 'one', ({ acceptor }, leaving) =>
+        Promise.resolve(excuse(cluster.own(acceptor), followers, leaving)),
+      );
+    const both = await cluster.wait(Promise.allSettled([removeAt(1), removeAt(2)]));
+    expect(both.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+    expect(await settled()).toMatch(/^p1 l[12] l3$/);
+  });
+
+  test('lets no floor rise on the word of those that are about to leave', async () => {
+    const { cluster, connected, followers, hold, floorAt } = await formed({ learner: fixed(1, 2, 3, 4) });
+    await cluster.vote(ALL, 'a b');
+    connected.push(learner(3), learner(4));
+    const after = applyChange(cluster.own(1).members.chosen, { remove: connected });
+    excuse(cluster.own(1), followers, { learners: [3, 4], after, needed: 'holders' });
+    await hold([3, 4], 2);
+    expect(ALL.map(floorAt)).toEqual([0, 2, 2]);
+    // No list follows, so it goes on.
+    await cluster.until(() => floorAt(1) === 2);
   });
 
   test('needs a holder outside each zone that may fail', async () => {

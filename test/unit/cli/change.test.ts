@@ -66,7 +66,7 @@ function view(history: Configuration[], states: Record<string, 'complete' | 'cop
       isMember: true,
       speaks: true,
     },
-    ...{ isComplete: state !== 'copying', copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
+    ...{ isComplete: state !== 'copying', copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '', zone: '', unwanted: [] },
   }));
   return { history, present, standings, proposed: undefined };
 }
@@ -186,7 +186,7 @@ test('the end of a change names the folders to delete, and --acceptors only if n
   );
   expect(said('2 3 4 5', { data: 'd' })).not.toContain('delete');
   expect(said('3 4 5')).not.toContain('--acceptors');
-  expect(said('4 5 6')).toMatch(/--acceptors running with its data.*\nApart from that one, you can stop/);
+  expect(said('4 5 6')).toMatch(/the last of those in --acceptors\.\nYou can stop acceptors 1, 2, 3/);
   expect(said('4 5 6')).not.toContain('No disk');
   expect([said('1 2 3 4 5 6'), said('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([false, true]);
 });
@@ -340,7 +340,7 @@ describe('a listener at a free port of a local cluster', () => {
     const [standing, ...others] = members.map(({ acceptor, disk }) =>
       writeStanding({
         ...{ acceptor, disk, number, isMember: true, speaks: true, isComplete },
-        ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
+        ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '', zone: '', unwanted: [] },
       }),
     );
     const said = { history: history.map(writeConfiguration), standing, others };

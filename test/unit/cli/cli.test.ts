@@ -704,7 +704,7 @@ describe('operating', () => {
     const forget = (endpoints: string) => synodctl(['learner', 'forget', disk, '--endpoints', endpoints]);
     expect(await forget(`learner=${first.address},learner=${learner.address}`)).toEqual({
       code: 0,
-      out: [`disk ${disk} is forgotten by the acceptors 1, 2, 3`],
+      out: [`the learner with disk ${disk} is forgotten: it is no longer on the list of members`],
       err: [],
     });
     expect([first.forgets.length, learner.forgets.length]).toEqual([1, 1]);
@@ -712,16 +712,17 @@ describe('operating', () => {
     expect((await forget(`learner=${first.address}`)).code).toBe(3);
   });
 
-  test('learner forget does not claim that nothing has changed if one acceptor was not reached', async () => {
+  test('learner forget is done although one acceptor was not reached, because that one follows the list', async () => {
     learner.missing.push(4);
-    const { code, err } = await synodctl([
+    const { code, out } = await synodctl([
       'learner',
       'forget',
       'ab'.repeat(16),
+      '--json',
       '--endpoints',
       `learner=${learner.address}`,
     ]);
-    expect([code, err.join()]).toEqual([3, expect.stringContaining('acceptors 4 could not be reached')]);
+    expect([code, JSON.parse(out.join())]).toEqual([0, expect.objectContaining({ missing: [4] })]);
   });
 
   test("status names Synod's own logs as what a journal is kept for only with --all", async () => {

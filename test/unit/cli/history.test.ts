@@ -555,7 +555,7 @@ describe('a screen', () => {
     const at = (now: number, count: number, uptimeMs: number): Sample => {
       const process = { version: '', uptimeMs, address: '', notReady: [], faultsOn: false, faults: [] };
       const activity = { tallies: [{ name: 'votes', count }], times: [] };
-      const status = { process, speaks: true, silentBecause: '', queues: [], links: [], activity };
+      const status = { process, speaks: true, silentBecause: '', queues: [], links: [], zones: [], activity };
       return {
         at: now,
         members: [{ ...member('acceptor', 1), said: { role: 'acceptor', status, logs: [] } as never }],

@@ -13,6 +13,9 @@ import { NO_UTF8, ORDINARY, OTHER_ENCODINGS } from '../../support/saved.ts';
 
 const { pathOf, init, read, record, facts, mark, all, changedBy } = initDirectory();
 
+const spelledOut = (count: number, port: number): string =>
+  Array.from({ length: count }, (_, at) => `${at + 1}=node-${at + 1}.invalid:${port}`).join();
+
 function put(name: string, { certificate, key }: Pair, ca?: string): void {
   mkdirSync(pathOf(name), { recursive: true });
   const files = { 'tls.crt': certificate, 'tls.key': key, ...(ca && { 'ca.crt': ca }) };
@@ -22,9 +25,7 @@ function put(name: string, { certificate, key }: Pair, ca?: string): void {
 test('puts a learner beside each acceptor unless it is given some, and says when those are too few', async () => {
   const others = ['--acceptors', '1-5=node-*.invalid:7101', '--proposers', '1-2=node-*.invalid:7201'];
   expect((await init(...others)).said).not.toContain('Warning');
-  expect(parseEnv(read('cluster.env')).SYNOD_LEARNERS).toBe(
-    [1, 2, 3, 4, 5].map((id) => `${id}=node-${id}.invalid:7301`).join(),
-  );
+  expect(parseEnv(read('cluster.env')).SYNOD_LEARNERS).toBe(spelledOut(5, 7301));
   expect((await init(...others, '--learners', '1-2=node-*.invalid:7301')).said).toMatch(/Warning: .* need 4 learners/);
 });
 
@@ -45,6 +46,7 @@ test('draws an id, and gives each member a folder with its settings and its key 
   });
   expect(parseEnv(read('learner-2/member.env'))).toEqual({
     ...parseEnv(read('cluster.env')),
+    ...{ SYNOD_PROPOSERS: spelledOut(3, 7201), SYNOD_LEARNERS: spelledOut(3, 7301) },
     ...{ SYNOD_CLUSTER: cluster, SYNOD_ID: '2', SYNOD_LISTEN: '0.0.0.0:7301' },
     ...{ SYNOD_ETCD_LISTEN: '0.0.0.0:2379', SYNOD_ETCD_URL: 'node-2.invalid:2379' },
     ...{ SYNOD_TLS_CA: 'ca.crt', SYNOD_TLS_CERT: 'tls.crt', SYNOD_TLS_KEY: 'tls.key' },
@@ -56,7 +58,7 @@ test('draws an id, and gives each member a folder with its settings and its key 
 
 test('on loopback makes a secret and no certificate, says so, and keeps it', async () => {
   expect((await init(...listsAt('127.0.0.*'))).said).toContain('a secret, and no certificates');
-  expect(Object.keys(all()).filter((path) => !/\.(env|json|sh)$/.test(path))).toEqual(['.gitignore']);
+  expect(Object.keys(all()).filter((path) => !/\.(env|json|sh)$/.test(path))).toEqual(['.gitignore', 'hosts.txt']);
   expect(read('acceptor-1/member.env')).toMatch(/^SYNOD_SECRET=[0-9a-f]{64}$/m);
   expect(await changedBy(init)).toEqual([]);
 });
@@ -91,7 +93,7 @@ test('hands on a setting of cluster.env and a revocation, and makes the folder o
   await init('--learners', '1-4=node-*.invalid:7301');
   expect(parseEnv(read('acceptor-1/member.env'))).toMatchObject({
     SYNOD_LOG_LEVEL: 'debug',
-    SYNOD_LEARNERS: '1-4=node-*.invalid:7301',
+    SYNOD_LEARNERS: spelledOut(4, 7301),
   });
   expect(read('acceptor-1/ca.crt')).toMatch(/^Revoked: .*client\/app$/m);
   expect(facts('learner-4').id).toMatch(/learner\/4$/);

@@ -76,6 +76,7 @@ function cluster(world: World): Member[] {
       logs: 1,
       unappliedLogs: 0,
       speaks: true,
+      zones: [],
       lost: [],
       lacking: [],
       stores: [],

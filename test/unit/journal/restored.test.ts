@@ -32,6 +32,7 @@ const plan = (ends: Record<string, number>, ended: readonly string[] = []): Rest
   owner: OWNER,
   disks: DISKS,
   incarnation: INCARNATION,
+  holder: { learner: 4, disk: 'a'.repeat(32) },
   ends: new Map(Object.entries(ends)),
   ended: ended.map(tombstoneOf),
 });
@@ -183,4 +184,10 @@ describe('the folder of a restored acceptor', () => {
     }
     expect([...seen].sort()).toEqual(["nobody's", 'whole']);
   });
+});
+
+test('the learner with the only copy is on record, so the first list of members has it', async () => {
+  const disk = new MemoryDisk();
+  await writeRestored(disk, plan({ orders: 5 }));
+  expect([...(await readBack(disk)).state.learnerDisks]).toEqual([[4, 'a'.repeat(32)]]);
 });

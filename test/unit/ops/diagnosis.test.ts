@@ -145,6 +145,7 @@ function cluster({
             led,
             ledWithTable,
             speaks: true,
+            zones: [],
             lacksProposer: cutOff.includes(each.name),
             journal,
             stalled: stalled[each.name] ?? [],

@@ -72,7 +72,7 @@ describe('the founders', () => {
 
 describe('a member that is added', () => {
   test('gets a directory with its zone and the founding lists, and no other member changes', async () => {
-    const others = ['connect.sh', 'console/member.env', 'init.json', 'operator/member.env'];
+    const others = ['connect.sh', 'console/member.env', 'hosts.txt', 'init.json', 'operator/member.env'];
     const own = ['ca.crt', 'member.env', 'tls.crt', 'tls.key'].map((file) => `acceptor-4/${file}`);
     expect(await changedBy(() => add(FOURTH))).toEqual([...own, ...others]);
     expect(envOf('acceptor-4')).toEqual({ ...envOf('acceptor-1'), SYNOD_ID: '4', SYNOD_ZONE: 'east' });
