@@ -68,11 +68,11 @@ export async function changeMembers(
   const leaving = { learners, after: apply(own.members.list), needed };
   const update = (list: ClusterMembers): ClusterMembers => {
     // Two removals at different acceptors must not each count on the learner that the other one removes.
-    const listed = listedIds(list, 'learner');
-    const isOvertaken = listedIds(leaving.after, 'learner').some((id) => !listed.includes(id));
-    if (isOvertaken && learners.some((id) => listed.includes(id)))
+    const changed = apply(list);
+    const isOvertaken = listedIds(leaving.after, 'learner').some((id) => !listedIds(changed, 'learner').includes(id));
+    if (isOvertaken && listedIds(list, 'learner').some((id) => learners.includes(id)))
       throw new SynodError('UNAVAILABLE', 'another change of the learners came first: try again');
-    return apply(list);
+    return changed;
   };
   const asked = learners.length === 0 ? [] : present.members;
   const { answers } = await gather<Excused & { readonly id: number }>(
