@@ -44,7 +44,16 @@ function view(ids: string, state: State = {}): View {
       return {
         ...{ acceptor, disk: diskOf(isEmpty ? 0 : acceptor), number: 1, isMember, speaks: isMember },
         isComplete: isMember && !digits(copying).includes(acceptor),
-        ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '', zone: '', unwanted: [] },
+        ...{
+          copied: 0,
+          logs: 0,
+          holdsPrevious: false,
+          lacksSpace: false,
+          trouble: '',
+          memberList: 0,
+          zone: '',
+          unwanted: [],
+        },
       };
     });
   const present = configuration(ids, quorum);

@@ -66,7 +66,17 @@ function view(history: Configuration[], states: Record<string, 'complete' | 'cop
       isMember: true,
       speaks: true,
     },
-    ...{ isComplete: state !== 'copying', copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '', zone: '', unwanted: [] },
+    ...{
+      isComplete: state !== 'copying',
+      copied: 0,
+      logs: 0,
+      holdsPrevious: false,
+      lacksSpace: false,
+      trouble: '',
+      memberList: 0,
+      zone: '',
+      unwanted: [],
+    },
   }));
   return { history, present, standings, proposed: undefined };
 }
@@ -340,7 +350,16 @@ describe('a listener at a free port of a local cluster', () => {
     const [standing, ...others] = members.map(({ acceptor, disk }) =>
       writeStanding({
         ...{ acceptor, disk, number, isMember: true, speaks: true, isComplete },
-        ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '', zone: '', unwanted: [] },
+        ...{
+          copied: 0,
+          logs: 0,
+          holdsPrevious: false,
+          lacksSpace: false,
+          trouble: '',
+          memberList: 0,
+          zone: '',
+          unwanted: [],
+        },
       }),
     );
     const said = { history: history.map(writeConfiguration), standing, others };

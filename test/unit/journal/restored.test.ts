@@ -130,9 +130,9 @@ describe('the folder of a restored acceptor', () => {
       start: 1_000_000,
       remembered: new Map(),
     });
-    expect(remembered).toEqual({ start: 1_000_000, draw: 0, position: 0 });
+    expect(remembered).toEqual({ start: 1_000_000, draw: 0, position: 1 });
     // Its first process is a later start, from a disk that holds as much; an empty disk under its number never is (R5).
-    expect(contradiction({ start: 1_000_001, draw: 7, position: 0 }, remembered)).toBeUndefined();
+    expect(contradiction({ start: 1_000_001, draw: 7, position: 1 }, remembered)).toBeUndefined();
     expect(contradiction({ start: 1, draw: 7, position: 900 }, remembered)).toContain('remembers start 1000000');
   });
 
@@ -140,7 +140,7 @@ describe('the folder of a restored acceptor', () => {
     const ends = Object.fromEntries(Array.from({ length: 1_500 }, (_, i) => [`log ${'x'.repeat(200)} ${i}`, i + 1]));
     await writeRestored(disk, plan(ends));
     const report = await verifyJournal(disk);
-    expect([report.verdict.kind, report.segments.length, report.entries]).toEqual(['clean', 1, 1_500]);
+    expect([report.verdict.kind, report.segments.length, report.entries]).toEqual(['clean', 1, 1_501]);
     const machine = await readBack(disk);
     expect([...machine.state.status()].every(({ log, floor }) => floor === ends[log])).toBe(true);
   });
