@@ -293,7 +293,8 @@ export class Changes {
         const successor = await this.#pick(basis, ballot, wanted, reserved);
         isSent ||= isSameSuccessor(successor, wanted);
         await this.#ask(basis, ballot, successor);
-        return this.#announce(present, successor);
+        this.#announce(present, successor);
+        return;
       } catch (error) {
         // Acceptors refuse if they know the successor.
         await this.#contacts.ask(present.members);

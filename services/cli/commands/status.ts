@@ -202,7 +202,8 @@ function wantedOf(options: StatusOptions, logsMax: number): { all: boolean; logs
 function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRow {
   const { place, id, said, absent } = member;
   const { role, address } = place;
-  const zone = (diagnosis.list && findMember(diagnosis.list, { role, id })?.zone) || null;
+  const listed = diagnosis.list && findMember(diagnosis.list, { role, id });
+  const zone = listed === undefined || listed.zone === '' ? null : listed.zone;
   const nothing = {
     uptimeMs: null,
     version: null,

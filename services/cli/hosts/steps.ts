@@ -73,7 +73,8 @@ export class Steps {
         if (freed.length > 0) this.#report('freed', `acceptors ${freed.join(', ')} no longer wait for these learners`);
         if (keptBecause !== '') throw new SynodError('UNAVAILABLE', keptBecause);
         for (const line of lost) this.#report('lost', line);
-        return this.#report('removed', `${listNames(members)} left the list of members`);
+        this.#report('removed', `${listNames(members)} left the list of members`);
+        return;
       } catch (error) {
         const mayPass = error instanceof SynodError && ['UNAVAILABLE', 'FAILED_PRECONDITION'].includes(error.code);
         if (!mayPass || tries === REMOVAL_TRIES) throw error;

@@ -10,7 +10,6 @@ import {
   heardBy,
   isSame,
   isUnreachable,
-  linkOf,
   ofRole,
   processOf,
   statedProtocol,

@@ -8,7 +8,7 @@ import { assert, assertNever } from '../../base/assert.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Machine, Moment } from '../../base/step.ts';
 import { compareBallots, isFast, isInherited, sameBallot, type Owner } from '../ballot.ts';
-import { ENDED_TIP, PROBE_ID } from '../messages.ts';
+import { ENDED_TIP } from '../messages.ts';
 import type { Accept, Any, Fetch, Prepare, RejectReason, TipQuestion } from '../messages.ts';
 import { handOverOf, inherit, outlivesClosing } from './inheritance.ts';
 import { acceptedAt, headOf, isLedByOther, newLog, noteChosen, notFast, open, pageOf } from './log.ts';
