@@ -63,6 +63,8 @@ export class SimAcceptor extends SimNode {
   hasSpoken = false;
   /** What runs once the disk is read. */
   own: Configurations | undefined;
+  /** A crash between two effects does not clear it, because the shipped code still runs to the end of its call. */
+  #members: Configurations['members'] | undefined;
   /** The numbers of the configuration that its streams are of, and of the one in which it began to speak last. */
   #streamsOf = 1;
   #spokeIn = 0;
@@ -316,6 +318,7 @@ export class SimAcceptor extends SimNode {
     const { world, disk } = this;
     watchAnswers(this, own);
     this.own = own;
+    this.#members = own.members;
     [this.#streamsOf, this.#spokeIn] = [this.number, 0];
     this.#positionAtStart = this.journal?.newest ?? -1;
     own.start();
@@ -401,7 +404,7 @@ export class SimAcceptor extends SimNode {
         if (this.#core === undefined) throw new SynodError('UNAVAILABLE', 'it is no member');
         return this.#core;
       },
-      members: () => (this.own as Configurations).members,
+      members: () => this.#members as Configurations['members'],
       windowBytes: limits.windowBytes,
       timing: DEFAULT_TIMING,
       clock: this.clock(),

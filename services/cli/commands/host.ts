@@ -2,6 +2,7 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isSameMember } from '../../../shared/membership/member-list.ts';
 import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
+import { isLastChange } from '../../../shared/ops/configuration/progress.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { revokedMembers } from '../../../shared/ops/directory/founding.ts';
 import { groupByHost, parseHosts, placeMembers } from '../../../shared/ops/directory/hosts.ts';
@@ -15,7 +16,7 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';
 import type { Cluster } from '../hosts/cluster.ts';
-import { describeSurvival, judgeLayout, readLayout } from '../hosts/layout.ts';
+import { describeSurvival, idsIn, judgeLayout, readLayout } from '../hosts/layout.ts';
 import type { Layout } from '../hosts/layout.ts';
 import { changeHosts } from '../hosts/run.ts';
 import type { HostOptions } from '../hosts/run.ts';
@@ -72,6 +73,9 @@ class Hosts {
   place(named: NamedHost): Member[] {
     const members = this.find(named.host);
     while (members.length === 0) {
+      // A host without a zone is taken to fail alone, so the cluster would promise more than it survives.
+      if (named.zone === undefined && this.layout.members.every(({ zone }) => zone !== undefined))
+        throw new UsageError(`this cluster has zones, so name that of the new host: ZONE=${named.host}`);
       const placed = placeMembers(named, ++this.#lastId, this.layout.members);
       if (!placed.some(this.#isRevoked)) return placed;
     }
@@ -89,7 +93,11 @@ export async function addHosts(args: readonly string[], options: HostOptions, io
   const named = parseHosts(args, options.witness);
   if (named.length === 0) throw new UsageError('name at least one HOST or ZONE=HOST');
   const hosts = await Hosts.read(options, io);
-  return changeHosts(hosts.cluster, hosts.layout, { add: named.flatMap((each) => hosts.place(each)) }, options);
+  const add = named.flatMap((each) => hosts.place(each));
+  for (const { host } of named)
+    if (hosts.find(host).some(({ isJoining }) => isJoining !== true))
+      io.err(`${host} is a host of this cluster already, so it is only checked.`);
+  return changeHosts(hosts.cluster, hosts.layout, { add }, options);
 }
 
 export async function removeHosts(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
@@ -107,7 +115,7 @@ export async function removeHosts(args: readonly string[], options: HostOptions,
 export async function replaceHost(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
   const [old, next] = parseHosts(args[0] === args[1] ? args.slice(0, 1) : args) as [NamedHost, NamedHost?];
   const hosts = await Hosts.read(options, io);
-  if (next === undefined) return changeHosts(hosts.cluster, hosts.layout, { renew: hosts.require(old.host) }, options);
+  if (next === undefined) return renewHost(old.host, hosts, options);
   const begun = hosts.find(next.host);
   const isBegun = begun.length > 0;
   // A crash may have come after the old host has left, and before the new one was recorded as a full member.
@@ -121,6 +129,20 @@ export async function replaceHost(args: readonly string[], options: HostOptions,
   const roles = [...new Set(remove.map(({ role }) => role))];
   const add = hosts.place({ host: next.host, zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone), roles });
   return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
+}
+
+/** A forgotten second argument must not read as advice to empty the disks of a healthy host. */
+async function renewHost(host: string, hosts: Hosts, options: HostOptions): Promise<number> {
+  const renew = hosts.require(host);
+  const seen = await hosts.cluster.acceptors.look();
+  const replace = idsIn(renew, 'acceptor').map((acceptor) => ({ acceptor }));
+  const hasItsDisk = seen.standings.some(({ acceptor, isMember }) => isMember && acceptor === replace[0]?.acceptor);
+  if (hasItsDisk && !isLastChange(seen, { replace }))
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the acceptor on ${host} has not lost its disk, and nothing was changed. To put another machine in its place, name that one too`,
+    );
+  return changeHosts(hosts.cluster, hosts.layout, { renew }, options);
 }
 
 export async function listHosts(options: HostOptions, io: Io): Promise<number> {
@@ -146,6 +168,7 @@ export async function listHosts(options: HostOptions, io: Io): Promise<number> {
     const cells = rows.map(({ host, zone, members: own, state }) => [host, zone ?? '–', listNames(own), state]);
     for (const line of table(['host', 'zone', 'members', 'state'], cells)) io.out(line);
     io.out('');
+    if (joining.length > 0) io.out('To finish a change, run its command again. To give a new host up, remove it.');
     io.out(showLine(`While all run, the cluster survives ${describeSurvival(judgeLayout(layout))}.`));
   }
   return OK;

@@ -81,7 +81,7 @@ export async function init(hosts: readonly string[], options: InitOptions, io: I
   if (!options.wait) return EXIT.ok;
   if (record.isFinished === true)
     say(
-      'It was initialised before, and no other disks are given its id. If acceptors wait with empty disks, they need their volumes, a restore or a new cluster: see docs/run/backup.md',
+      'It was initialised before, and stays as it is. Only if all acceptors wait with empty disks do they need their volumes, a restore or a new cluster: see docs/run/backup.md',
     );
   else {
     if (record.isAdopted === true && record.disks === undefined)
@@ -98,7 +98,10 @@ export async function init(hosts: readonly string[], options: InitOptions, io: I
   return EXIT.ok;
 }
 
-function learnerWarnings({ acceptors, learners, settings }: Site): string[] {
+function learnerWarnings(site: Site): string[] {
+  const { acceptors, learners, settings } = site;
+  // The acceptors of a running cluster need not be its first ones any more, so only `status` can judge it.
+  if (site.record?.isFinished === true) return [];
   if (learners === undefined || acceptors.size < ACCEPTORS_MIN) return [];
   const quorum = quorumSystem(settings['SYNOD_QUORUM'] ?? 'majority', [...acceptors.keys()]);
   if (learners >= recommendedLearners(quorum)) return [];

@@ -24,7 +24,7 @@ import { isAboutBackup } from '../../../shared/ops/diagnosis/backup.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
-import { describeZones } from '../../../shared/ops/diagnosis/zones.ts';
+import { describeDownZone, describeZones } from '../../../shared/ops/diagnosis/zones.ts';
 import { findMember } from '../../../shared/membership/member-list.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { answering, isReady, isSame, statedProtocol, whoOf } from '../../../shared/ops/member.ts';
@@ -89,6 +89,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
         canDecide,
         survives,
         zones: diagnosis.zones,
+        downZones: diagnosis.downZones,
         summary,
         verdict,
         findings,
@@ -360,9 +361,10 @@ function survivalLines(losses: number | null): string[] {
 }
 
 /** `zones  any one of zones a, b, c may fail` */
-function zoneLines({ zones, list }: Diagnosis): string[] {
-  const lines = describeZones(zones).map(({ en }) => en);
-  if (list !== undefined && list.leaderZone !== '') lines.push(`leaders prefer zone ${list.leaderZone}`);
+function zoneLines({ zones, downZones, list }: Diagnosis): string[] {
+  const lines = [...downZones.map(describeDownZone), ...describeZones(zones)].map(({ en }) => en);
+  if (list?.members.some(({ zone }) => zone !== '' && zone === list.leaderZone) === true)
+    lines.push(`leaders prefer zone ${list.leaderZone}`);
   return lines.map((line) => showLine(`zones  ${line}`));
 }
 

@@ -42,6 +42,8 @@ export async function loseZone(zone: string, options: HostOptions, io: Io): Prom
         `A cluster has at least ${String(ACCEPTORS_MIN)} acceptors, so ${listNames(kept)} stays, although it is gone. Until you have added a host and removed this one, the cluster survives no further loss.`,
       ),
     );
+  if (cluster.directory === undefined)
+    io.err('Without --dir, no certificate is revoked. If the cluster has a directory of init, run this again with it.');
   return changeHosts(cluster, layout, { remove, isLost: true }, options);
 }
 

@@ -59,7 +59,9 @@ export class Steps {
     await this.#cluster.acceptors.changeMembers({
       add: members.map(({ zone = '', ...member }) => ({ ...member, zone, isPinned: true })),
     });
-    await this.#waitFor(members, (said) => (isReady(said) ? undefined : whyNotReady(said)));
+    await this.#waitFor(members, (said) =>
+      isReady(said) ? undefined : 'it is joining and catching up; synodctl status has the details',
+    );
     this.#report('joined', `${listNames(members)} joined, and caught up`);
   }
 

@@ -35,7 +35,7 @@ import type { LogHealth, Past } from './logs.ts';
 import { problemsOf } from './members.ts';
 import { common, judge, unservedBy } from './verdict.ts';
 import { Voters, without } from './voters.ts';
-import { findList, findZones, listNeededZones } from './zones.ts';
+import { findList, findZones, listDownZones, listNeededZones } from './zones.ts';
 
 /** What all members said at one moment. */
 export interface Snapshot {
@@ -55,7 +55,9 @@ export interface Diagnosis {
   readonly holding: Holding | undefined;
   /** Undefined if no acceptor shows a chosen list of members. */
   readonly list: ClusterMembers | undefined;
+  /** The zones that are up, each with what its loss would cost. */
   readonly zones: readonly ZoneStatus[];
+  readonly downZones: readonly string[];
   readonly verdict: Finding<Verdict>;
   /** Causes come before their effects. */
   readonly findings: readonly Finding[];
@@ -82,7 +84,9 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   const { logs, findings: ofLogs } = examineLogs(members, voters, logsMax, past);
   const backup = backupOf(members);
   const holding = findHolding(members);
-  const zones = findZones(members);
+  const list = findList(members);
+  const downZones = listDownZones(members, list);
+  const zones = findZones(members).filter(({ name }) => !downZones.includes(name));
   // A member that is away has a finding of its own, which says more.
   const needed = away.length === 0 ? listNeededZones(zones) : [];
   const found = [
@@ -104,8 +108,9 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     canDecide,
     survives,
     holding,
-    list: findList(members),
+    list,
     zones,
+    downZones,
     verdict: { reason, severity },
     findings,
     members,

@@ -1,5 +1,7 @@
 /** Which zones the cluster could lose now. The acceptors judge that, so that `status`, the console and the alert agree. */
-import type { ClusterMembers } from '../../membership/member-list.ts';
+import { MEMBER_ROLES, NO_MEMBERS } from '../../membership/member-list.ts';
+import type { ClusterMembers, MemberName } from '../../membership/member-list.ts';
+import { listZones } from '../../membership/zones.ts';
 import { readMembers } from '../../wire/codec/members.ts';
 import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
 import { text } from '../language.ts';
@@ -31,6 +33,22 @@ export function findZones(members: readonly Member[]): readonly ZoneStatus[] {
     heard: (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => heardBy(said, role)).length,
   }));
   return reports.filter(({ zones }) => zones.length > 0).sort((a, b) => b.heard - a.heard)[0]?.zones ?? [];
+}
+
+/** The zones of which no member answers or is heard by another. */
+export function listDownZones(members: readonly Member[], list: ClusterMembers | undefined): string[] {
+  const said = MEMBER_ROLES.flatMap((role) => answering(role, members));
+  const isUp = ({ role, id }: MemberName): boolean =>
+    said.some((each) => (each.place.role === role && each.id === id) || heardBy(each.said, role).includes(id));
+  const listed = list?.members ?? [];
+  return listZones(list ?? NO_MEMBERS).filter((zone) => !listed.some((each) => each.zone === zone && isUp(each)));
+}
+
+export function describeDownZone(zone: string): Text {
+  return text(
+    `zone ${zone} is down. Restart no acceptor now, and watch the journals. If it will not return: synodctl zone lost ${zone} (docs/run/zones.md)`,
+    `可用区 ${zone} 已宕机。现在不要重启接受者，并留意 journal 的大小。如果它不会恢复：synodctl zone lost ${zone}（docs/run/zones.md）`,
+  );
 }
 
 /** The zones that may not fail, in a cluster that has enough zones to lose any one. */

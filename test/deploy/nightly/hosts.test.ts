@@ -31,10 +31,12 @@ describeWith({ missing: machineMissing }, 'up.sh on a running cluster', () => {
     await statusSays('zone east may not fail: no quorum would be left');
   });
 
-  test('changes nothing if a host is missing from its command line', async () => {
+  test('changes nothing if an old host is missing from its command line, or a new one lacks its zone', async () => {
     await machines.installBuild(ROOT, ['10.0.0.4', '10.0.0.5']);
     const refused = await machines.run(`${UP} ~/prod 10.0.0.1 10.0.0.3 10.0.0.4`);
     expect(refused).toMatchObject({ code: 1, err: expect.stringContaining('10.0.0.2 is not named') });
+    const zoneless = await machines.run(`${UP} ~/prod ${FOUNDERS} 10.0.0.4`);
+    expect(zoneless).toMatchObject({ code: 2, err: expect.stringContaining('ZONE=10.0.0.4') });
     expect(await machines.sh('ls prod')).not.toContain('acceptor-4');
   });
 

@@ -83,6 +83,7 @@ describeWith({ missing: namespacesMissing }, 'hosts that come and go', () => {
   });
 
   test('a host that has lost its disks comes back under its number, and no acknowledged write is lost', async () => {
+    await expect(change('replace', ...addresses(5), '--yes')).rejects.toThrow('has not lost its disk');
     await host(5).wipe();
     host(5).start();
     await change('replace', ...addresses(5), '--yes');

@@ -15,6 +15,7 @@ const PAUSE_MS = 35_000;
 
 interface Status {
   readonly zones: readonly { name: string; risk: string }[];
+  readonly downZones: readonly string[];
   readonly members: readonly { role: string; id: number; zone: string; state: string; notes: string[] }[];
   readonly logs: readonly { log: string; leader: number | null; floor: number | null }[];
 }
@@ -69,6 +70,7 @@ describeWith({ missing: namespacesMissing }, 'two sites and a witness', () => {
         await eventually('the other site is needed', async () =>
           (await status()).zones.some(({ name, risk }) => name === kept && risk === 'quorum'),
         );
+        await eventually('the site is down', async () => (await status()).downZones.join() === lost);
         await sites.heal(lost);
         await sites.clients.waitForWrites();
         await sites.waitUntilReady();

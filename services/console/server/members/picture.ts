@@ -8,7 +8,7 @@ import { progressOf } from '../../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
 import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
 import { without } from '../../../../shared/ops/diagnosis/voters.ts';
-import { describeZone, describeZones } from '../../../../shared/ops/diagnosis/zones.ts';
+import { describeDownZone, describeZone, describeZones } from '../../../../shared/ops/diagnosis/zones.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
 import { whoOf } from '../../../../shared/ops/member.ts';
 import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } from '../../api/members.ts';
@@ -144,6 +144,7 @@ function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Tol
         `另一项变更已有投票，尚不确定是否已达成一致：${proposed.zh}。`,
       ),
     ...noticed,
+    ...diagnosis.downZones.map((zone): Told => ({ health: 'warn', text: describeDownZone(zone) })),
     ...describeZones(diagnosis.zones.filter(({ risk }) => risk === '')).map((text): Told => ({ health: 'good', text })),
     ...diagnosis.zones.flatMap((zone): Told[] =>
       zone.risk === '' ? [] : [{ health: 'warn', text: describeZone(zone) }],
