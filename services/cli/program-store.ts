@@ -6,6 +6,7 @@ import type { AlarmOptions, CompactOptions, KeysOptions, PutOptions, TxnOptions 
 import { diffKey, showKeyHistory } from './commands/kv-history.ts';
 import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './commands/kv-hold.ts';
 import type { HoldOptions } from './commands/kv-hold.ts';
+import { listChanges, showUsage } from './commands/kv-changes.ts';
 import { undoKeys } from './commands/kv-undo.ts';
 import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
 import type { ImportOptions, ReplaceOptions, SaveOptions } from './commands/migrate.ts';
@@ -217,9 +218,12 @@ function keyCommands(kv: Command, add: Add, store: Store): void {
 function historyCommands(kv: Command, add: Add, store: Store): void {
   formOptions(
     storeOptions(
-      add(kv, 'history <key>', 'Print what a key was, at all revisions that are still stored.', [
-        'synodctl kv history greeting',
-      ]),
+      add(
+        kv,
+        'history <key>',
+        'Print what a key was at all revisions that are still stored, with their times and users.',
+        ['synodctl kv history greeting'],
+      ),
     ),
   ).action(store(([key = ''], options, context) => showKeyHistory(key, options, context)));
   formOptions(
@@ -230,23 +234,45 @@ function historyCommands(kv: Command, add: Add, store: Store): void {
       ]),
     ),
   ).action(store(([key = '', ...revisions], options, context) => diffKey(key, revisions, options, context)));
+  const since = [
+    '--since <time>',
+    'a time, such as "2027-01-05 09:30" (local), or how long ago (default: 1h)',
+  ] as const;
+  storeOptions(
+    add(kv, 'changes', 'List recent revisions, the newest first, with their time, user and number of keys.', [
+      'synodctl kv changes --since 1h',
+      'synodctl kv changes --since 24h --min-keys 100',
+    ]),
+  )
+    .option(...since)
+    .option('--min-keys <n>', 'only revisions that changed at least so many keys')
+    .action(store((_args, options: object, context) => listChanges(options, context)));
+  storeOptions(
+    add(kv, 'top', 'Show keys, bytes and recent writes by prefix, and writes by user. It reads all keys.', [
+      'synodctl kv top',
+      'synodctl kv top --prefix /registry/ --since 10m',
+    ]),
+  )
+    .option('--prefix <text>', 'only keys that begin so, grouped up to their next slash')
+    .option(...since)
+    .option('--limit <n>', 'rows in each table (default: 20)')
+    .action(store((_args, options: object, context) => showUsage(options, context)));
   storeOptions(
     add(
       kv,
       'undo',
       'Bring keys back to what they were, by ordinary writes, and delete those that were made since. It first shows what would change, and asks. A key that changes after that is left as it is, with exit code 1. It writes 100 keys at a time; if it is cut off, run it again.',
       [
-        'synodctl kv undo --prefix config/ --to 4711',
+        'synodctl kv undo --revision 4712',
+        'synodctl kv undo --prefix config/ --to 10m',
         'synodctl kv undo --prefix config/ --to 2027-01-05T09:30:00Z --from backups',
       ],
     ),
   )
     .option('--prefix <text>', 'all keys that begin so')
     .option('--all', 'all keys of the store')
-    .option(
-      '--to <point>',
-      'a revision; with --from also a time, such as "2027-01-05 09:30" (local), or 10m for so long ago',
-    )
+    .option('--to <point>', 'a revision, a time such as "2027-01-05 09:30" (local), or 10m for so long ago')
+    .option('--revision <revision>', 'in place of --to: revert only this revision, and keep later writes')
     .option('--without-lease', 'keys whose lease has ended come back without one (default: they are skipped)')
     .option('--dry-run', 'only show what would change')
     .option('--yes', 'do not ask for confirmation')

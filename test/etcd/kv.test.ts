@@ -166,7 +166,7 @@ describe('keys', () => {
     await kv('put', 'a', '1');
     await kv('del', 'a');
     await kv('compact', '--keep', '1');
-    expect(await kv('history', 'a')).toEqual({ code: 0, out: ['3\tdel'], err: [] });
+    expect(await kv('history', 'a')).toEqual({ code: 0, out: [expect.stringMatching(/^3\tdel\t\(.+\)$/)], err: [] });
   });
 
   test('have a history that is larger than a message of gRPC', async () => {
@@ -208,7 +208,9 @@ describe('keys', () => {
     expect(await kv('history', 'a')).toMatchObject({ code: 1, err: ['no revision of a key a is stored'] });
     for (const value of ['x\ny', 'x\nz']) await kv('put', 'a', value);
     await kv('put', 'other', 'x');
-    expect((await kv('history', 'a')).out).toEqual(['2\tput\t"x\\ny"', '3\tput\t"x\\nz"']);
+    // changes.test.ts checks the last column, which has the time.
+    const history = async (key: string) => (await kv('history', key)).out.map((line) => line.replace(/\t\(.*/, ''));
+    expect(await history('a')).toEqual(['2\tput\t"x\\ny"', '3\tput\t"x\\nz"']);
     const difference = ['--- a  revision 2', '+++ a  revision 3', '@@ line 2 @@', '- y', '+ z'];
     expect((await kv('diff', 'a')).out).toEqual(difference);
     expect((await kv('diff', 'a', '2')).out).toEqual(difference);
@@ -218,10 +220,10 @@ describe('keys', () => {
     expect((await kv('compact', '--keep', '2')).out).toEqual([
       'what was replaced before revision 4 cannot be read any more',
     ]);
-    expect((await kv('history', 'a')).out).toEqual(['3\tput\t"x\\nz"', '5\tdel']);
+    expect(await history('a')).toEqual(['3\tput\t"x\\nz"', '5\tdel']);
     expect(await kv('diff', 'a', '2')).toMatchObject({ code: 1, err: [expect.stringContaining('compacted')] });
     await store.node.submit({ request: { $case: 'compaction', value: { revision: 5n, physical: false } } });
-    expect((await kv('history', 'other')).out).toEqual(['4\tput\tx']);
+    expect(await history('other')).toEqual(['4\tput\tx']);
   });
 });
 

@@ -78,7 +78,7 @@ test('leaves each key that changed after it was shown, and needs no history by t
   expect(result.code).toBe(1);
   expect(parsed(result).slice(4)).toEqual([
     { type: 'delete', key: 'a/5', lease: null, leaseEnded: false },
-    { stage: 'planned', create: 1, change: 3, delete: 1, skip: 0, revision: present },
+    { stage: 'planned', create: 1, change: 3, delete: 1, skip: 0, keep: 0, revision: present },
     ...['a/1', 'a/2', 'a/3', 'a/5'].map((key) => ({ type: 'left', key, reason: 'changed' })),
     { stage: 'done', written: 1, left: 4, revision: present },
   ]);
@@ -144,7 +144,11 @@ test.each([
   ['--prefix a', 2, '--to'],
   ['--prefix a --to 0', 2, '--to'],
   ['--prefix a --to soon', 2, '--to'],
-  ['--prefix a --to 2026-01-02T03:04:05Z', 2, 'history has no times'],
+  ['--prefix a --to 2026-01-02T03:04:05Z', 1, '--from'],
+  ['--revision 4 --to 3', 2, 'neither --to nor --from'],
+  ['--revision 2', 1, 'compacted'],
+  ['--revision 3', 1, 'compacted'],
+  ['--revision 99', 1, 'future revision'],
   ['--prefix a --to 2', 1, '--from'],
   ['--prefix a --to 99', 1, 'future revision'],
 ])('refuses %s', async (flags, code, cause) => {

@@ -52,6 +52,8 @@ export function servedStore(
 export class StoreLog {
   /** Bytes of `Memory.answers` at the learners that join. */
   answersMax = 2 ** 28;
+  /** The time of day at all learners. */
+  unixMs = (): number => Date.now();
   readonly clock: Clock;
   /** Until a proposal is chosen, and until each learner applies it. Milliseconds; 0: at once. */
   readonly delayMs: () => number;
@@ -114,7 +116,7 @@ export class StoreLearner {
     this.waiting = new Waiting(log.clock);
     this.followed = followedLogs(replica, ({ name }) => this.waiting.stopped(name));
     this.node = new StoreNode(LOG, id, {
-      unixMs: Date.now,
+      unixMs: () => log.unixMs(),
       clock: log.clock,
       soon: (callback) => {
         setImmediate(callback);

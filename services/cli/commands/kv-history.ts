@@ -11,11 +11,13 @@ import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';
-import { formOf, jsonBytes, jsonKey, jsonKeyValue, showBytes, showKey } from '../store/shown.ts';
+import { formOf, jsonAuthor, jsonBytes, jsonKey, jsonKeyValue, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
-import { showLine } from '../../../shared/ops/text.ts';
+import { findAuthor } from '../../../shared/ops/store/changes.ts';
+import type { Author } from '../../../shared/ops/store/changes.ts';
+import { showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { leaseText, textOf } from '../../../shared/ops/values.ts';
 import { requireKey } from './kv.ts';
 
@@ -35,18 +37,27 @@ export async function showKeyHistory(given: string, options: FormOptions, contex
     for await (const { revision, kv } of changesOf(client, key, io)) {
       count++;
       const rev = Number(revision);
-      if (kv === undefined)
-        io.out(json ? JSON.stringify({ type: 'del', ...jsonKey(key), revision: rev }) : `${rev}\tdel`);
-      else if (json) io.out(JSON.stringify({ type: 'put', ...jsonKeyValue(kv, form) }));
+      const author = await findAuthor(client, revision);
+      if (json) {
+        const change = kv
+          ? { type: 'put', ...jsonKeyValue(kv, form) }
+          : { type: 'del', ...jsonKey(key), revision: rev };
+        io.out(JSON.stringify({ ...change, ...jsonAuthor(author) }));
+      } else if (kv === undefined) io.out(`${rev}\tdel${showAuthor(author)}`);
       else {
         const lease = kv.lease === 0n ? '' : `\t(lease ${leaseText(kv.lease)})`;
-        io.out(`${rev}\tput\t${showBytes(kv.value, form)}${lease}`);
+        io.out(`${rev}\tput\t${showBytes(kv.value, form)}${lease}${showAuthor(author)}`);
       }
     }
   });
   if (count > 0) return OK;
   io.err(`no revision of a key ${showKey(key)} is stored`);
   return EXIT.refused;
+}
+
+function showAuthor(author: Author | undefined): string {
+  if (author === undefined) return '';
+  return `\t(${timeText(author.unixMs)}${author.user === '' ? '' : ` by ${showName(author.user)}`})`;
 }
 
 /** From the oldest on. What was compacted is missing. */

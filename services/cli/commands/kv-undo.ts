@@ -8,6 +8,7 @@ import type { Span } from '../../../shared/client/store/keys.ts';
 import { countText } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { leaseText } from '../../../shared/ops/values.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
 import { EXIT, exitCodeOf, PartialError } from '../exit.ts';
@@ -17,7 +18,7 @@ import type { StoreContext } from '../store/place.ts';
 import { jsonKey, readKey, showKey } from '../store/shown.ts';
 import { parseTime } from '../time.ts';
 import type { FromOptions } from '../undo/from-backup.ts';
-import { keysAt } from '../undo/from-history.ts';
+import { findRevisionAt, keysAt, listWrittenKeys } from '../undo/from-history.ts';
 import { stepsOf } from '../undo/plan.ts';
 import type { Keys, Step } from '../undo/plan.ts';
 import { Spool } from '../undo/spool.ts';
@@ -26,6 +27,7 @@ import type { Hindrance } from '../undo/writes.ts';
 
 interface UndoOptions extends FromOptions {
   readonly to?: string;
+  readonly revision?: string;
   readonly from?: string;
   readonly prefix?: string;
   readonly all?: boolean;
@@ -34,10 +36,9 @@ interface UndoOptions extends FromOptions {
   readonly yes?: boolean;
 }
 
-/** A backup, or the store's own history. */
+/** A point in a backup or in the store's own history, or a single revision to revert. */
 type Source =
-  | { readonly where: string; readonly point: Point }
-  | { readonly where: undefined; readonly point: { readonly revision: number } };
+  { readonly where: string | undefined; readonly point: Exclude<Point, 'newest'> } | { readonly reverted: bigint };
 
 type Counts = Record<Step['type'], number>;
 
@@ -62,18 +63,25 @@ export async function undoKeys(options: UndoOptions, context: StoreContext): Pro
     const look = RangeRequest.create({ key: span.key, countOnly: true });
     const header = async (): Promise<ResponseHeader> =>
       (await client.call(KVService.range, look, { repeatable: true })).header ?? ResponseHeader.create();
-    const show = async (past: Keys): Promise<Plan> => {
+    const at = (revision: bigint): AsyncIterable<KeyValue> => keysAt(client, span, revision, io.signal);
+    const show = async (past: Keys, reverted?: bigint): Promise<Plan> => {
       // Only now: a backup may have taken minutes to replay.
       const { revision } = await header();
-      const present = keysAt(client, span, revision, io.signal);
-      const steps = stepsOf(client, { past, present }, options.withoutLease === true);
+      const after = reverted ?? revision;
+      const rewritten = await listWrittenKeys(client, span, { after, until: revision }, io.signal);
+      const steps = stepsOf(client, { past, present: at(after), rewritten }, options.withoutLease === true);
       return { ...(await showSteps(steps, spool, context)), revision: Number(revision) };
     };
     const showFrom = async (): Promise<Plan> => {
-      if (source.where === undefined) return show(keysAt(client, span, BigInt(source.point.revision), io.signal));
+      if ('reverted' in source) return show(at(source.reverted - 1n), source.reverted);
+      const { where, point } = source;
+      if (where === undefined)
+        return show(
+          at(BigInt('revision' in point ? point.revision : await findRevisionAt(client, point.time, io.signal))),
+        );
       // It uses LMDB, which takes a while to load.
       const { withKeysOfBackup } = await import('../undo/from-backup.ts');
-      return withKeysOfBackup({ ...source, span, storeId: (await header()).clusterId }, options, io, show);
+      return withKeysOfBackup({ where, point, span, storeId: (await header()).clusterId }, options, io, show);
     };
     const plan = await showFrom();
     for (const line of json ? [JSON.stringify({ stage: 'planned', ...plan })] : summaryOf(plan)) io.out(line);
@@ -84,24 +92,24 @@ export async function undoKeys(options: UndoOptions, context: StoreContext): Pro
 }
 
 function sourceIn(options: UndoOptions): Source {
-  const { to, from: where } = options;
-  if (to === undefined) throw new UsageError('give --to REVISION, or --to TIME and a backup (--from)');
-  const point = /^\d+$/.test(to)
-    ? { revision: parseNumber(to, '--to', 1) }
-    : { time: parseTime(to, '--to', Date.now()) };
-  if (where !== undefined) return { where, point };
-  if (point.revision === undefined)
-    throw new UsageError(
-      "a store's history has no times: give a backup (--from DIR or s3://bucket/prefix), or a revision, as synodctl kv history KEY prints them",
-    );
-  if ((options.store ?? options.keyFile ?? options.scratch ?? options.otherStore) !== undefined)
+  const { to, revision, from: where } = options;
+  if (where === undefined && (options.store ?? options.keyFile ?? options.scratch ?? options.otherStore) !== undefined)
     throw new UsageError(
       '--store, --other-store, --key-file and --scratch need --from; --endpoint names the store that is written',
     );
+  if (revision !== undefined) {
+    if ((to ?? where) !== undefined) throw new UsageError('--revision takes neither --to nor --from');
+    // Revision 1 is the empty store, and has changed nothing.
+    return { reverted: BigInt(parseNumber(revision, '--revision', 2)) };
+  }
+  if (to === undefined) throw new UsageError('give --to REVISION or TIME, or --revision to revert only that one');
+  const point = /^\d+$/.test(to)
+    ? { revision: parseNumber(to, '--to', 1) }
+    : { time: parseTime(to, '--to', Date.now()) };
   return { where, point };
 }
 
-function spanIn({ prefix, all = false }: UndoOptions): Span {
+function spanIn({ prefix, revision, all = revision !== undefined && prefix === undefined }: UndoOptions): Span {
   if (all && prefix !== undefined) throw new UsageError('--prefix or --all, not both');
   const key = readKey(prefix ?? '');
   // An empty prefix may be a variable of the shell that is not set.
@@ -111,7 +119,7 @@ function spanIn({ prefix, all = false }: UndoOptions): Span {
 
 /** What is shown goes into the spool. */
 async function showSteps(batches: AsyncIterable<Step[]>, spool: Spool, { io, json }: StoreContext): Promise<Counts> {
-  const counts: Counts = { create: 0, change: 0, delete: 0, skip: 0 };
+  const counts: Counts = { create: 0, change: 0, delete: 0, skip: 0, keep: 0 };
   for await (const steps of batches) {
     io.signal.throwIfAborted();
     for (const step of steps) {
@@ -139,10 +147,11 @@ function jsonStep({ type, key, past, present, hasLeaseEnded }: Step): object {
 }
 
 function summaryOf(counts: Counts): string[] {
-  const { create, change, delete: deleted, skip } = counts;
+  const { create, change, delete: deleted, skip, keep } = counts;
   const skipped = `${countText(skip, 'key')} skipped, whose lease has ended; --without-lease brings such keys back for good`;
   return [
     ...(skip === 0 ? [] : [skipped]),
+    ...(keep === 0 ? [] : [`${countText(keep, 'key')} kept, because of later writes`]),
     writesIn(counts) === 0 ? 'nothing to undo' : `${create} to create, ${change} to change, ${deleted} to delete`,
   ];
 }

@@ -12,6 +12,7 @@ import {
   textOf,
 } from '../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import type { Author } from '../../../shared/ops/store/changes.ts';
 import { showLine, showName } from '../../../shared/ops/text.ts';
 
 export interface FormOptions {
@@ -112,4 +113,9 @@ export function printValue(value: Uint8Array, form: Form, io: Io): void {
     if (text !== undefined && !text.endsWith('\n')) io.pipe(Buffer.from('\n'));
   } else if (text === undefined) io.out(showValue(value, false));
   else for (const line of text.replace(/\n$/, '').split('\n')) io.out(line.split('\t').map(showLine).join('\t'));
+}
+
+export function jsonAuthor(author: Author | undefined): object {
+  if (author === undefined) return { time: null, user: null };
+  return { time: new Date(author.unixMs).toISOString(), user: author.user === '' ? null : author.user };
 }

@@ -1,8 +1,12 @@
-/** The keys of a running store, as they are or as its history has them. */
+/** What the history of a running store says about its keys. */
 import { hasReason, SynodError } from '../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { pagesOf } from '../../../shared/client/store/keys.ts';
 import type { Span } from '../../../shared/client/store/keys.ts';
+import { watch } from '../../../shared/client/store/watching.ts';
+import { keyToText } from '../../../shared/kv/bounds.ts';
+import { visitRevisionsSince } from '../../../shared/ops/store/changes.ts';
+import { timeText } from '../../../shared/ops/text.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 
 export async function* keysAt(
@@ -23,4 +27,33 @@ export async function* keysAt(
       `the store has compacted revision ${revision}: a backup may have it (--from DIR or s3://bucket/prefix)`,
     );
   }
+}
+
+/** The revision that the store had at a time. */
+export async function findRevisionAt(client: StoreClient, unixMs: number, signal: AbortSignal): Promise<number> {
+  const revision = await visitRevisionsSince(client, unixMs, signal, () => undefined);
+  if (revision !== undefined) return revision;
+  throw new SynodError(
+    'OUT_OF_RANGE',
+    `the store's history does not reach back to ${timeText(unixMs)}: a backup may (--from DIR or s3://bucket/prefix)`,
+  );
+}
+
+/** The keys that were put or deleted after one revision and up to another, with one character for each byte. */
+export async function listWrittenKeys(
+  client: StoreClient,
+  span: Span,
+  { after, until }: { readonly after: bigint; readonly until: bigint },
+  signal: AbortSignal,
+): Promise<Set<string>> {
+  const keys = new Set<string>();
+  // A watch from a future revision would hear nothing until the next write.
+  if (after >= until) return keys;
+  for await (const { events } of watch(client, span, { from: after + 1n, until, signal })) {
+    for (const { kv } of events) if (kv !== undefined) keys.add(keyToText(kv.key));
+    if ((events.at(-1)?.kv?.modRevision ?? 0n) >= until) break;
+  }
+  // The watch also ends at Ctrl-C, and then keys are missing.
+  signal.throwIfAborted();
+  return keys;
 }

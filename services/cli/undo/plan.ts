@@ -1,6 +1,7 @@
 /** What brings keys back to what they were: two lists in the order of their keys, compared as they pass. */
 import { bytesEqual, compareBytes } from '../../../shared/base/batch.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { keyToText } from '../../../shared/kv/bounds.ts';
 import { encoded } from '../../../shared/wire/encoded.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -16,8 +17,8 @@ interface Difference {
 }
 
 export interface Step extends Difference {
-  /** `skip`: the key stays as it is, because its lease has ended. */
-  readonly type: 'create' | 'change' | 'delete' | 'skip';
+  /** The key stays as it is with `skip`, because its lease has ended, and with `keep`, because it was written again later. */
+  readonly type: 'create' | 'change' | 'delete' | 'skip' | 'keep';
   /** Whether the lease that it had is gone. */
   readonly hasLeaseEnded: boolean;
 }
@@ -25,16 +26,25 @@ export interface Step extends Difference {
 /** Of one transaction, well within the limits of a store and of etcd. */
 const BATCH = { keys: 100, bytes: 512 * 1024 };
 
+export interface Lists {
+  readonly past: Keys;
+  readonly present: AsyncIterable<KeyValue>;
+  /** If `present` is of an earlier revision, this has the keys that were written since. */
+  readonly rewritten?: ReadonlySet<string>;
+}
+
 /** In batches that fit into a transaction. `withoutLease`: keys whose lease has ended come back without one. */
 export async function* stepsOf(
   client: StoreClient,
-  lists: { readonly past: Keys; readonly present: AsyncIterable<KeyValue> },
+  lists: Lists,
   withoutLease: boolean,
 ): AsyncGenerator<Step[], void, undefined> {
   for await (const batch of batchesOf(differencesOf(lists.past, lists.present))) {
     const ended = await endedLeases(client, batch);
     yield batch.flatMap((difference): Step[] => {
       const { past, present } = difference;
+      if (lists.rewritten?.has(keyToText(difference.key)) === true)
+        return [{ ...difference, type: 'keep', hasLeaseEnded: false }];
       if (past === undefined) return [{ ...difference, type: 'delete', hasLeaseEnded: false }];
       const hasLeaseEnded = ended.has(past.lease);
       // Only the lease differs, and that cannot come back.

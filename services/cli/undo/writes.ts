@@ -12,7 +12,7 @@ export type Written = { readonly count: number } | { readonly key: Uint8Array; r
 
 /** Each condition stands at the same index as its write. */
 export function transactionOf(steps: readonly Step[]): rpc.TxnRequest {
-  const writes = steps.filter(({ type }) => type !== 'skip');
+  const writes = steps.filter(({ type }) => type !== 'skip' && type !== 'keep');
   return { compare: writes.map(conditionOf), success: writes.map(writeOf), failure: [] };
 }
 

@@ -78,7 +78,13 @@ export interface Version {
 
 export interface History {
   /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the current one. Version 0 is a deletion. */
-  readonly rows: readonly { readonly revision: number; readonly version: number; readonly at: number }[];
+  readonly rows: readonly {
+    readonly revision: number;
+    readonly version: number;
+    readonly at: number;
+    /** Undefined if the store does not know. The user is empty while login is off. */
+    readonly author?: { readonly unixMs: number; readonly user: string } | undefined;
+  }[];
   /** What comes before the last row. `unsearched`: the key was absent, and was not deleted shortly before. */
   readonly before: 'more' | 'nothing' | 'compacted' | 'unsearched';
 }

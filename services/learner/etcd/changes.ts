@@ -3,6 +3,7 @@ import type { Access } from '../../../shared/kv/access.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
 import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
+import type { Event } from '../../../shared/kv/events.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -49,18 +50,25 @@ function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesRespo
 /** The newest first. */
 function* within({ state, access }: Reader, first: number, last: number, part: string): Steps<Change[]> {
   const changes: Change[] = [];
-  const add = (revision: number, key: Uint8Array, rangeEnd: Uint8Array, deleted: number): void => {
+  const add = ({ revision, key, unixMs, user }: Event, rangeEnd: Uint8Array, deleted: number): void => {
     // The right comes first, so that not even the time of the answer depends on what a hidden key contains.
     if (!mayRead(access, key, rangeEnd) || !textOfBytes(key).includes(part)) return;
     const cut = key.length > KEY_BYTES_MAX;
-    changes.push({ revision: BigInt(revision), key: copyOf(key.subarray(0, KEY_BYTES_MAX)), deleted, cut });
+    changes.push({
+      revision: BigInt(revision),
+      key: copyOf(key.subarray(0, KEY_BYTES_MAX)),
+      deleted,
+      cut,
+      unixMs: BigInt(unixMs),
+      user: Buffer.from(user).toString(),
+    });
   };
   for (let from = first; from <= last;) {
     // A compaction may have come during a pause.
     if ((from = Math.max(from, state.head.compacted)) > last) break;
     const { events, runs, upTo } = new History(state.live.events, from, last, CHANGES_MAX);
-    for (const { revision, key, version } of events) add(revision, key, ONE_KEY, Number(version === 0));
-    for (const run of runs) add(run.revision, run.from, run.below ?? OPEN_END, run.isDeletion ? run.count : 0);
+    for (const event of events) add(event, ONE_KEY, Number(event.version === 0));
+    for (const run of runs) add(state.live.events.require(run), run.below ?? OPEN_END, run.isDeletion ? run.count : 0);
     from = upTo + 1;
     yield;
   }

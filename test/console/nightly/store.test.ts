@@ -207,6 +207,9 @@ test('a key that was deleted and put again keeps its history, also one of long a
   const history = page.getByRole('list', { name: 'History' }).locator('.hint');
   await history.first().waitFor();
   expect(await history.allTextContents()).toEqual(['current', 'deleted', 'version 1']);
+  expect(await page.locator('.store-author').allTextContents()).toEqual(
+    Array(3).fill(expect.stringMatching(/^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d/)),
+  );
   await page.getByRole('link', { name: 'Search all revisions' }).click();
   await history.nth(4).click();
   await press(page, 'Restore this value');

@@ -62,6 +62,8 @@ const STORES: readonly Step[] = [
   ['reader', 'kv get greeting', /servus/],
   ['reader', 'kv watch greeting --rev 2 --limit 1', /hello/],
   ['reader', 'kv history greeting', /hello/],
+  ['reader', 'kv changes', /1 put\tgreeting/],
+  ['reader', 'kv top', /writes/],
   ['reader', 'kv diff greeting', /\+ servus/],
   ['client', 'kv undo --prefix greeting --to 2 --yes', /1 key/],
   ['client', 'kv alarm', /no alarm/],

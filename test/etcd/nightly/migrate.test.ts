@@ -103,7 +103,12 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
       for (const command of COMMANDS) all.push([command.join(' '), await synodctl(endpoint, command)]);
       return all;
     };
-    expect(await said(synod)).toEqual(await said(etcd.address));
+    // The history of etcd has no times.
+    const withoutTimes = (all: unknown): string =>
+      JSON.stringify(all)
+        .replaceAll(/\\t\(\d{4}-[\d :-]+\)/g, '')
+        .replaceAll(/\\"\d{4}-[\dT:.-]+Z\\"/g, 'null');
+    expect(JSON.parse(withoutTimes(await said(synod)))).toEqual(await said(etcd.address));
   });
 
   test('an etcd with users is copied with its revisions and its login, also twice, and is never written to', async () => {

@@ -8,7 +8,7 @@ import { t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { request, useFeed, useKept } from '../requests.ts';
-import { count, size } from '../units.ts';
+import { count, moment, size } from '../units.ts';
 import { useEdit } from './drafts.ts';
 import type { Edit } from './drafts.ts';
 import { Editor } from './edit.tsx';
@@ -233,7 +233,7 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
   return (
     <div class="store-history">
       <ol class="row" aria-label={t('History', '历史')}>
-        {history.rows.map(({ revision, version, at }) => (
+        {history.rows.map(({ revision, version, at, author }) => (
           <li key={revision}>
             <a
               href={linkTo('store', { ...params, rev: at === 0 ? undefined : String(at) })}
@@ -247,6 +247,11 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
                     ? t('deleted', '已删除')
                     : t(`version ${version}`, `版本 ${version}`)}
               </span>
+              {author && (
+                <small class="store-author">
+                  {moment(author.unixMs)} <bdi>{author.user}</bdi>
+                </small>
+              )}
             </a>
           </li>
         ))}

@@ -3,6 +3,7 @@ import { SynodError } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import type { CallOptions } from '../../../../shared/client/types.ts';
+import { findAuthor } from '../../../../shared/ops/store/changes.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Form, KeyFacts, KeyWish, Version } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
@@ -63,7 +64,8 @@ export function followKey(
     };
     const history = await historyOf(past, Math.min(wish.older || now, now), present?.revision);
     const deletedAt = kv === undefined && wish.older === 0 ? history.rows[0]?.revision : undefined;
-    return { present, deletedAt, earlier, history };
+    const rows = history.rows.map(async (row) => ({ ...row, author: await findAuthor(client, BigInt(row.revision)) }));
+    return { present, deletedAt, earlier, history: { ...history, rows: await Promise.all(rows) } };
   };
   return live({ stamp, look }, signal);
 }

@@ -12,7 +12,7 @@ export const protobufPackage = "synod.store.v1";
 
 export const protobufFileName = "synod/store/v1/changes.proto";
 
-/** Which keys were changed at which revisions, without their values. Served at the store's port. */
+/** Which keys were changed at which revisions, when and by whom, without their values. Served at the store's port. */
 
 export interface ChangesRequest {
   /** The revisions from `first` to `last`. Of more than 10,000, the last ones are looked at. */
@@ -42,6 +42,10 @@ export interface Change {
   deleted: number;
   /** The key is longer. */
   cut: boolean;
+  /** Milliseconds since 1970, by the clock of the learner that took the request. It is 0 if the change was imported, or is older than 0.4. */
+  unixMs: bigint;
+  /** It is empty while login is off, and for the end of a lease. */
+  user: string;
 }
 
 function createBaseChangesRequest(): ChangesRequest {
@@ -291,7 +295,7 @@ export const ChangesResponse: MessageFns<ChangesResponse> = {
 };
 
 function createBaseChange(): Change {
-  return { revision: 0n, key: new Uint8Array(0), deleted: 0, cut: false };
+  return { revision: 0n, key: new Uint8Array(0), deleted: 0, cut: false, unixMs: 0n, user: "" };
 }
 
 export const Change: MessageFns<Change> = {
@@ -310,6 +314,15 @@ export const Change: MessageFns<Change> = {
     }
     if (message.cut !== false) {
       writer.uint32(32).bool(message.cut);
+    }
+    if (message.unixMs !== 0n) {
+      if (BigInt.asIntN(64, message.unixMs) !== message.unixMs) {
+        throw new globalThis.Error("value provided for field message.unixMs of type int64 too large");
+      }
+      writer.uint32(40).int64(message.unixMs);
+    }
+    if (message.user !== "") {
+      writer.uint32(50).string(message.user);
     }
     return writer;
   },
@@ -359,6 +372,22 @@ export const Change: MessageFns<Change> = {
             message.cut = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.unixMs = reader.int64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -377,6 +406,8 @@ export const Change: MessageFns<Change> = {
       key: isSet(object.key) ? bytesFromBase64(object.key) : new Uint8Array(0),
       deleted: isSet(object.deleted) ? globalThis.Number(object.deleted) : 0,
       cut: isSet(object.cut) ? globalThis.Boolean(object.cut) : false,
+      unixMs: isSet(object.unix_ms) ? BigInt(object.unix_ms) : 0n,
+      user: isSet(object.user) ? globalThis.String(object.user) : "",
     };
   },
 
@@ -394,6 +425,12 @@ export const Change: MessageFns<Change> = {
     if (message.cut !== false) {
       obj.cut = message.cut;
     }
+    if (message.unixMs !== 0n) {
+      obj.unix_ms = message.unixMs.toString();
+    }
+    if (message.user !== "") {
+      obj.user = message.user;
+    }
     return obj;
   },
 
@@ -406,6 +443,8 @@ export const Change: MessageFns<Change> = {
     message.key = object.key ?? new Uint8Array(0);
     message.deleted = object.deleted ?? 0;
     message.cut = object.cut ?? false;
+    message.unixMs = (object.unixMs !== undefined && object.unixMs !== null) ? BigInt(object.unixMs) : 0n;
+    message.user = object.user ?? "";
     return message;
   },
 };

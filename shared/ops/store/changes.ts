@@ -1,0 +1,99 @@
+/** Who changed which keys of a store, and when, as far as its history still has that. */
+import { SynodError } from '../../base/errors.ts';
+import type { StoreClient } from '../../client/store/client.ts';
+import { ChangesRequest, ChangesServiceService } from '../../wire/gen-store/synod/store/v1/changes.ts';
+import type { Change, ChangesResponse } from '../../wire/gen-store/synod/store/v1/changes.ts';
+import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+
+export interface Author {
+  /** Milliseconds since 1970. */
+  readonly unixMs: number;
+  /** It is empty while login is off, and for the end of a lease. */
+  readonly user: string;
+}
+
+export interface Revision extends Author {
+  readonly revision: number;
+  /** Those that the caller may read, in the order in which they were made. */
+  readonly changes: readonly Change[];
+}
+
+/** As changes.proto states them. */
+const CHANGES_MAX = 1_000;
+const REVISIONS_MAX = 10_000n;
+
+function ask(client: StoreClient, request: Partial<ChangesRequest>): Promise<ChangesResponse> {
+  return client.call(ChangesServiceService.changes, ChangesRequest.create(request), { repeatable: true });
+}
+
+function isEtcd(error: unknown): boolean {
+  return error instanceof SynodError && error.code === 'UNIMPLEMENTED';
+}
+
+/** Undefined if the revision is compacted or was imported, or if the store is an etcd. */
+export async function findAuthor(client: StoreClient, revision: bigint): Promise<Author | undefined> {
+  try {
+    const [change] = (await ask(client, { first: revision, last: revision, limit: 1 })).changes;
+    return change === undefined || change.unixMs === 0n
+      ? undefined
+      : { unixMs: Number(change.unixMs), user: change.user };
+  } catch (error) {
+    if (isEtcd(error)) return undefined;
+    throw error;
+  }
+}
+
+/** Yields the revisions from the newest one back, and returns the revision at which the store is compacted, or 0. */
+async function* revisionsBackwards(
+  client: StoreClient,
+  signal: AbortSignal,
+): AsyncGenerator<Revision, number, undefined> {
+  // A learner answers for changes with what it has applied, so a linearizable read first makes it catch up.
+  const barrier = RangeRequest.create({ key: Uint8Array.of(0), countOnly: true });
+  await client.call(KVService.range, barrier, { repeatable: true }).catch((error: unknown) => {
+    if (!(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
+  });
+  for (let last = BigInt(Number.MAX_SAFE_INTEGER); ;) {
+    signal.throwIfAborted();
+    const answer = await ask(client, { last, limit: CHANGES_MAX }).catch((error: unknown) => {
+      throw isEtcd(error)
+        ? new SynodError('UNIMPLEMENTED', 'this store is an etcd, whose history has no times')
+        : error;
+    });
+    const groups = [...Map.groupBy(answer.changes, ({ revision }) => revision)];
+    // The oldest revision of a full page may be incomplete, so the next page has it again.
+    if (answer.more && groups.length > 1) groups.pop();
+    for (const [revision, changes] of groups) {
+      const { unixMs, user } = changes[0] as Change;
+      yield { revision: Number(revision), unixMs: Number(unixMs), user, changes: changes.reverse() };
+    }
+    const searchedFrom = (last < answer.revision ? last : answer.revision) - REVISIONS_MAX + 1n;
+    last = (answer.more ? (groups.at(-1)?.[0] as bigint) : searchedFrom) - 1n;
+    if (last < 1n || last < answer.compacted) return Number(answer.compacted);
+  }
+}
+
+/**
+ * Visits the revisions that were written after a time, the newest first. Resolves with the revision that the store had at that time, or
+ * with undefined if its history, or the part of it that has times, begins later.
+ */
+export async function visitRevisionsSince(
+  client: StoreClient,
+  unixMs: number,
+  signal: AbortSignal,
+  visit: (revision: Revision) => void,
+): Promise<number | undefined> {
+  const revisions = revisionsBackwards(client, signal);
+  for (;;) {
+    const { done, value } = await revisions.next();
+    // A store that was never compacted begins empty, at revision 1.
+    if (done === true) return value === 0 ? 1 : undefined;
+    if (value.unixMs <= unixMs) return value.unixMs === 0 ? undefined : value.revision;
+    visit(value);
+  }
+}
+
+/** The number of keys that a change stands for. */
+export function countKeys({ deleted }: Change): number {
+  return Math.max(1, deleted);
+}
