@@ -49,4 +49,8 @@ export const PINNED: readonly PinnedSeed[] = [
     seed: 21361,
     why: 'a proposer that was shutting down won a log for what a peer had forwarded, resigned it, and won it again',
   },
+  {
+    seed: 871,
+    why: 'a lost zone could not leave the list of members, because the other learners had ended a log and no longer reported its slots',
+  },
 ];

@@ -9,10 +9,12 @@ import type { Configuration } from '../../../shared/membership/configuration.ts'
 import { applyChange, findMember, hasSameContents, isSameMember } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, MemberName } from '../../../shared/membership/member-list.ts';
 import type { Standing } from '../../../shared/wire/codec/succession.ts';
+import type { Core } from '../core.ts';
 import type { Followers } from '../followers.ts';
-import type { Configurations } from '../reconfiguration/configurations.ts';
+import type { Changes } from '../reconfiguration/changes.ts';
 import type { Sessions } from '../sessions.ts';
-import { findShortfall } from './survival.ts';
+import type { ListedMembers } from './listed.ts';
+import { findShortfall } from './shortfall.ts';
 
 /** A proposer or learner with an open stream to this acceptor. `zone` is the one that it has reported, and may be empty. */
 interface ConnectedMember extends MemberName {
@@ -32,7 +34,13 @@ export interface ReconcilerPorts {
   readonly connected?: () => readonly ConnectedMember[];
 }
 
-type Own = Pick<Configurations, 'members' | 'changes' | 'core' | 'canVote'>;
+/** The acceptor that this is a part of. */
+interface Own {
+  readonly members: ListedMembers;
+  readonly changes: Changes;
+  readonly core: Core | undefined;
+  readonly canVote: boolean;
+}
 
 export class Reconciler {
   readonly #own: Own;

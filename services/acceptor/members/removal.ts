@@ -6,13 +6,10 @@ import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationMember } from '../../../shared/membership/configuration.ts';
 import { applyChange, listedIds } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
-import { counts } from '../../../shared/paxos/acceptor/holders.ts';
-import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
-import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
 import { CALL_MS, gather } from '../../../shared/reconfiguration/peer.ts';
 import type { Followers } from '../followers.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
-import { findShortfall } from './survival.ts';
+import { findShortfall, listLost } from './shortfall.ts';
 
 /** `holders`: those that stay must meet the rule for holders. `one`: one of them must hold each value. `none`: values may be lost. */
 export type Needed = 'holders' | 'one' | 'none';
@@ -48,8 +45,6 @@ export interface MembersChanged {
 }
 
 export type AskAcceptor = (acceptor: ConfigurationMember, leaving: Leaving) => Promise<Excused>;
-
-const LOST_LINES_MAX = 1_000;
 
 /** Resolves once a list with the change is chosen. It may be repeated. */
 export async function changeMembers(
@@ -129,15 +124,4 @@ export function excuse(own: Configurations, followers: Followers, { learners, af
   // Learners that still run go on reporting, and floors that rise on their word would make this answer untrue before the list is chosen.
   if (objection === '' && connected.length > 0) core.post({ kind: 'pause-trimming', ms: 2 * CALL_MS.ballot });
   return { isFreed, canJudge: true, objection, lost: listLost(state, rule) };
-}
-
-function listLost(state: AcceptorState, rule: HolderRule): string[] {
-  const lost: string[] = [];
-  for (const { name, floor, holders } of state.logs.values()) {
-    const staying = [...holders].filter(([disk]) => counts(rule, state.learnerOf(disk)));
-    const held = Math.max(0, ...staying.map(([, report]) => report.held));
-    if (held < floor && lost.length < LOST_LINES_MAX)
-      lost.push(`log ${JSON.stringify(name)}: no other learner is known to hold slots ${held} to ${floor - 1}`);
-  }
-  return lost;
 }

@@ -1,8 +1,7 @@
 /** What the cluster survives now, as one acceptor sees it: how many learners hold the trimmed values, and which zones may fail. */
 import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
 import type { ZoneRisk } from '../../../shared/membership/zones.ts';
-import { countMissing, counts, findSoleZone } from '../../../shared/paxos/acceptor/holders.ts';
-import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
+import { counts } from '../../../shared/paxos/acceptor/holders.ts';
 import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 
@@ -24,23 +23,6 @@ export function listHolders(state: AcceptorState, learners: readonly number[]): 
 /** How many of these learners hold all trimmed slots of a log, for the log where they are fewest. */
 export function countCopies(state: AcceptorState, learners: readonly number[]): number {
   return Math.min(...listHolders(state, learners).map(({ length }) => length));
-}
-
-/** For people: a log whose trimmed values too few of these learners hold; empty if there is none. */
-export function findShortfall(state: AcceptorState, rule: HolderRule, working: readonly number[]): string {
-  for (const log of state.logs.values()) {
-    const holders = state.holdersOfTrimmed(log, working).filter((learner) => counts(rule, learner));
-    if (log.floor === 0 || countMissing(rule, holders) === 0) continue;
-    const few =
-      holders.length < rule.count
-        ? `fewer than ${rule.count} of the learners that stay are`
-        : `outside zone ${findSoleZone(rule, holders) ?? ''}, no learner that stays is`;
-    return (
-      `${few} known to hold log ${JSON.stringify(log.name)} below slot ${log.floor}, which acceptors no longer keep. ` +
-      'Try again once they have caught up, and use --force only if those values may be lost'
-    );
-  }
-  return '';
 }
 
 /** Each zone with its risk, given the proposers and learners that work. It is empty while this acceptor cannot tell. */

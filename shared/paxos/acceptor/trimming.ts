@@ -56,13 +56,15 @@ export class Trimming {
       out.replyLearner(from, { kind: 'ended', log: name });
       return undefined;
     }
+    const log = state.logs.get(name);
+    // This learner reports no slots of the log any more, and lacks none. Otherwise the log would keep lost learners on the list for ever.
+    log?.holders.set(disk, { kind: 'held', log: name, held: log.highest + 1, agreed: 0 });
     // Learners say it again until they have an answer.
     if (!out.fitsTrimming) return undefined;
     const disks = this.#ending.get(name) ?? new Map<string, string>();
     this.#ending.set(name, disks.set(disk, from));
     const learners = Array.from(disks.keys(), (each) => state.learnerOf(each));
     if (countMissing(state.holderRule(), learners) > 0) return undefined;
-    const log = state.logs.get(name);
     out.persist({ kind: 'ended', log: name });
     out.note({ kind: 'trimmed', log: name, floor: (log?.highest ?? -1) + 1 });
     state.end(name);

@@ -28,7 +28,7 @@ const KEPT: ReadonlySet<string> = new Set([
 ]);
 const AGAIN_MS = 200;
 
-/** One seed in twelve. The first twenty and the pinned ones are not among them. */
+/** One seed in twelve. The first twenty are not among them. */
 export function hasZones(seed: number): boolean {
   return seed > 20 && seed % 12 === 7;
 }

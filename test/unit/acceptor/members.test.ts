@@ -289,6 +289,13 @@ describe('removing a learner', () => {
     await cluster.until(() => floorAt(1) === 2);
   });
 
+  test('is not held up by a log that those who stay have ended', async () => {
+    const { cluster, change } = await trimmed(3);
+    for (const id of ALL) cluster.report(id, [3], { kind: 'ended', log: LOG });
+    await cluster.run(100);
+    expect(await change({ remove: [learner(1), learner(2)] }, 'one')).toMatchObject({ lost: [], keptBecause: '' });
+  });
+
   test('needs a holder outside each zone that may fail', async () => {
     const { cluster, connected, change, hold, settled } = await trimmed();
     await change({ add: [pinned(4)] });
