@@ -316,7 +316,7 @@ describe('a restore', () => {
     for (const id of [2, 5, 9]) {
       const { start, roster } = await readRoster(readFolder(join(into, `acceptor-${id}`)));
       expect(roster.kind).toBe('pending');
-      expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 2 });
+      expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 3 });
     }
     expect(store.known.remembered(1)).toBeUndefined();
     await store.close();
