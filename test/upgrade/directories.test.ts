@@ -40,6 +40,8 @@ test('init takes in the acceptor that cert issue made, and keeps the founders an
   expect(parseEnv(read('grown/acceptor-4/member.env'))).toEqual({
     ...parseEnv(read('prod/acceptor-1/member.env')),
     SYNOD_ID: '4',
+    SYNOD_PROPOSERS: '1=node-1.invalid:7201,2=node-2.invalid:7201,3=node-3.invalid:7201',
+    SYNOD_LEARNERS: '1=node-1.invalid:7301,2=node-2.invalid:7301,3=node-3.invalid:7301',
   });
   expect(read('grown/acceptor-4/ca.crt')).toMatch(/^Revoked: .*client\/app$/m);
   expect(read('grown/client-shop/tls.key')).toBe(read('prod/authority/client-shop.key'));

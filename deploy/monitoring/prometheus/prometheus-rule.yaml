@@ -341,9 +341,10 @@ spec:
           expr: |-
             min by (cluster) (
               clamp_min(0.45 * synod_acceptor_journal_bytes_max - synod_acceptor_journal_bytes, 0)
-                / (deriv(synod_acceptor_journal_bytes[15m]) > 0)
-            )
-            and min by (cluster) (synod_acceptor_holders_missing) > 0
+                / clamp_min(deriv(synod_acceptor_journal_bytes[15m]), 1)
+            ) < 604800
+            and
+            min by (cluster) (synod_acceptor_holders_missing) > 0
           for: 2m
           labels:
             severity: warning
@@ -355,7 +356,8 @@ spec:
         - alert: SynodZoneNeeded
           expr: |-
             max by (cluster, zone_name) (synod_acceptor_zone_may_fail) == 0
-            and on (cluster) count by (cluster) (max by (cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
+            and on (cluster)
+            count by (cluster) (max by (cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
           for: 10m
           labels:
             severity: warning

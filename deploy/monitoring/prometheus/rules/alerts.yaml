@@ -416,14 +416,15 @@ groups:
             this affects too many acceptors, their proposals are refused, and writes to their stores time out.
           runbook: docs/run/alerts.md#synodjournalfull
 
-      # One log may use 45 % of a journal, so that is where writes to a single busy store stop.
+      # One log may use 45 % of a journal, so that is where writes to a single busy store stop. The alert looks a week ahead.
       - alert: SynodJournalFull
         expr: |-
           min by (cluster) (
             clamp_min(0.45 * synod_acceptor_journal_bytes_max - synod_acceptor_journal_bytes, 0)
-              / (deriv(synod_acceptor_journal_bytes[15m]) > 0)
-          )
-          and min by (cluster) (synod_acceptor_holders_missing) > 0
+              / clamp_min(deriv(synod_acceptor_journal_bytes[15m]), 1)
+          ) < 604800
+          and
+          min by (cluster) (synod_acceptor_holders_missing) > 0
         for: 2m
         labels:
           severity: warning
@@ -439,7 +440,8 @@ groups:
       - alert: SynodZoneNeeded
         expr: |-
           max by (cluster, zone_name) (synod_acceptor_zone_may_fail) == 0
-          and on (cluster) count by (cluster) (max by (cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
+          and on (cluster)
+          count by (cluster) (max by (cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
         for: 10m
         labels:
           severity: warning
