@@ -58,7 +58,7 @@ export class Trimming {
     }
     const log = state.logs.get(name);
     // This learner reports no slots of the log any more, and lacks none. Otherwise the log would keep lost learners on the list for ever.
-    log?.holders.set(disk, { kind: 'held', log: name, held: log.highest + 1, agreed: 0 });
+    log?.holders.set(disk, { held: log.highest + 1, agreed: 0 });
     // Learners say it again until they have an answer.
     if (!out.fitsTrimming) return undefined;
     const disks = this.#ending.get(name) ?? new Map<string, string>();
