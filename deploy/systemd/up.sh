@@ -36,8 +36,8 @@ shift
 
 synodctl() { node "$here/../../bin/synodctl.mjs" "$@"; }
 # Each line of hosts.txt has a host, the word "member" or "joining", and the directories of its members.
-hosts_in() { [ ! -f "$dir/hosts.txt" ] || awk -v state="$1" '$2 ~ state { print $1 }' "$dir/hosts.txt"; }
-directories_of() { awk -v host="$1" '$1 == host { $1 = $2 = ""; print }' "$dir/hosts.txt"; }
+hosts_in() { [ ! -f "$dir/hosts.txt" ] || grep "^[^ ]* $1" "$dir/hosts.txt" | cut -d' ' -f1; }
+directories_of() { while read -r name _ list; do [ "$name" != "$1" ] || echo "$list"; done <"$dir/hosts.txt"; }
 is_new() { ! hosts_in . | grep -qixF "${1#*=}"; }
 
 # Prints what the members report, or nothing if the cluster is new or stopped.
