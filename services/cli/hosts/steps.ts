@@ -144,6 +144,11 @@ export class Steps {
   }
 }
 
+/** Others may believe for minutes that they reach a host that was destroyed, and until then its replacement fails the check `found`. */
+function hasCaughtUp(said: Said): boolean {
+  return isReady(said) || said.status.process?.failedChecks.join() === 'found';
+}
+
 export function listNames(members: readonly Member[]): string {
   return members.map(({ role, id }) => `${role} ${id}`).join(', ');
 }
