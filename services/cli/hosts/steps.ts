@@ -60,7 +60,7 @@ export class Steps {
       add: members.map(({ zone = '', ...member }) => ({ ...member, zone, isPinned: true })),
     });
     await this.#waitFor(members, (said) =>
-      isReady(said) ? undefined : 'it is joining and catching up; synodctl status has the details',
+      hasCaughtUp(said) ? undefined : 'it is joining and catching up; synodctl status has the details',
     );
     this.#report('joined', `${listNames(members)} joined, and caught up`);
   }
