@@ -10,6 +10,7 @@ import { BALLOT_ZERO, formatBallot, isFast } from '../../shared/paxos/ballot.ts'
 import type { Introduction, IntroductionAnswer, RosterState } from '../../shared/membership/introduction.ts';
 import type { Accept, Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
+import { groupOfLearner } from '../../shared/membership/member-list.ts';
 import type { Refusal } from '../../shared/membership/refusals.ts';
 import type { Finding } from '../../shared/membership/roster.ts';
 import type { Voters } from '../../shared/membership/zones.ts';
@@ -46,7 +47,7 @@ export interface CoreOptions {
   readonly disk: string;
   /** Their quorum system; undefined if they are too few to have one. */
   readonly voters: Voters | undefined;
-  readonly members: Pick<ListedMembers, 'isAwaited' | 'holderRule'>;
+  readonly members: Pick<ListedMembers, 'isAwaited' | 'holderRule' | 'list'>;
   readonly limits: Limits;
   readonly journal: Journal;
   /** With the state that the journal held. */
@@ -147,7 +148,9 @@ export class Core {
     // A start does not wait for a learner that an operator has taken off the list (R5).
     const learners = [...this.machine.state.learnerDisks.keys()].filter((learner) => members.isAwaited(learner));
     learners.sort((a, b) => a - b);
-    this.membership.start(roster, this.journal.newest, learners);
+    const { list } = members;
+    const groups = Map.groupBy(learners, (learner) => groupOfLearner(list, learner));
+    this.membership.start(roster, this.journal.newest, [...groups.values()]);
     this.#ticker.start();
   }
 

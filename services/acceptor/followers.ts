@@ -7,6 +7,8 @@
  */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
+import { follows, groupOf } from '../../shared/membership/groups.ts';
+import type { Placed } from '../../shared/membership/groups.ts';
 import { learnerBit, PROBE, type Ended, type Tip, type ToLearner, type Votes } from '../../shared/paxos/messages.ts';
 import type { Listener, Stream } from '../../shared/wire/calls.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -34,6 +36,9 @@ interface Follower {
   readonly learner: number;
   readonly disk: string;
   readonly zone: string;
+  readonly group: string;
+  /** The list of members by which it gets votes. */
+  list: Placed;
   readonly incarnation: string | undefined;
   readonly link: Link;
   /** Whether it wants values with live votes. */
@@ -45,7 +50,7 @@ interface Follower {
   readonly answer: Votes[];
 }
 
-export type FollowerStatus = Pick<Follower, 'learner' | 'disk' | 'zone'> &
+export type FollowerStatus = Pick<Follower, 'learner' | 'disk' | 'zone' | 'group'> &
   Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'>;
 
 /** Before a follower's token: for its own requests, and for the heads of the logs that it has missed. */
@@ -80,9 +85,9 @@ export class Followers {
   }
 
   *status(): Generator<FollowerStatus> {
-    for (const { learner, disk, zone, link } of this.#byToken.values()) {
+    for (const { learner, disk, zone, group, link } of this.#byToken.values()) {
       const { peer, queuedBytes, heardAt } = link;
-      yield { learner, disk, zone, peer, queuedBytes, heardAt };
+      yield { learner, disk, zone, group, peer, queuedBytes, heardAt };
     }
   }
 
@@ -97,6 +102,7 @@ export class Followers {
   publish(votes: Votes, position: number, awaitedBy = 0): void {
     this.#position = position;
     for (const follower of this.#byToken.values()) {
+      if (!follows(follower.list, follower.group, votes.log)) continue;
       follower.unsent.add(votes, (awaitedBy & learnerBit(follower.learner)) !== 0);
       if (follower.unsent.isDue) this.#sendVotes(follower);
       else this.#cancelTimer ??= this.#ports.clock.after(GATHER_MS, () => this.sendAll());
@@ -143,7 +149,16 @@ export class Followers {
   }
 
   onMembers(): void {
+    const { chosen } = this.#ports.members();
     for (const { link } of this.#byToken.values()) link.onMembers();
+    for (const follower of this.#byToken.values()) {
+      const { list: before, group, missed } = follower;
+      follower.list = chosen;
+      // A store that moves to this learner may be idle, so no vote would tell it how far the log reaches.
+      for (const { log } of [...before.placements, ...chosen.placements])
+        if (follows(chosen, group, log) && !follows(before, group, log)) missed.add(log);
+      this.#askHeads(follower);
+    }
   }
 
   #onLost({ learner, missed }: Follower, messages: readonly (ToLearner | Ended)[]): void {
@@ -233,7 +248,8 @@ export class Followers {
 
     const token = String(this.#next++);
     const [unsent, missed] = [new UnsentVotes(), new Set<string>()];
-    const follower = { token, learner, disk, zone, incarnation, link, values, unsent, missed, answer: [] };
+    const [group, list] = [groupOf(hello), this.#ports.members().chosen];
+    const follower = { token, learner, disk, zone, group, list, incarnation, link, values, unsent, missed, answer: [] };
     this.#byToken.set(token, follower);
     link.post({ kind: 'learner-joined', from: ASKED + token, disk, learner });
     this.#ports.log.info({ learner, disk, values, peer: link.peer }, 'a learner connected');

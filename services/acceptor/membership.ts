@@ -118,8 +118,8 @@ export class Membership {
     if (refusal !== undefined) throw unavailable(this.#settings, refusal);
   }
 
-  /** First, once. `position` is the newest one found on the disk. A majority of `learners` must answer before it speaks. */
-  start(state: RosterState, position: number, learners: readonly number[] = []): void {
+  /** First, once. `position` is the newest one found on the disk. A majority of each group of `learners` must answer before it speaks. */
+  start(state: RosterState, position: number, learners: readonly (readonly number[])[] = []): void {
     this.#warnAt = this.#ports.clock.now() + EMPTY_WARN_MS;
     this.#step({ kind: 'started', state, position, learners });
   }

@@ -16,6 +16,7 @@ interface Node {
   readonly waiting: Waiting;
   readonly followed: FollowedLogs;
   readonly missing: { isLost(log: string): boolean };
+  readonly placement: { requireFollowed(log: string): void };
   whyLate(log: string): string;
 }
 
@@ -73,11 +74,13 @@ export class Barrier {
   }
 
   async #applied(log: string, next: number, until: number, isKnown: boolean): Promise<void> {
-    const { replica, waiting, followed, missing } = this.#node;
+    const { replica, waiting, followed, missing, placement } = this.#node;
     const applied = (): number => replica.progress(log)?.next ?? 0;
+    placement.requireFollowed(log);
     followed.requireUnstopped(log, next);
     const isApplied =
       applied() >= next || (await waiting.until(log, next, Math.max(1, until - this.#clock.now()), isKnown));
+    placement.requireFollowed(log);
     // What was learned meanwhile may have stopped the log below `next` (R11).
     followed.requireUnstopped(log, next);
     if (!isApplied)

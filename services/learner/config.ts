@@ -1,6 +1,7 @@
 /** The learner's settings. */
 import * as z from 'zod';
 import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
+import { GROUP_FORM, GROUP_NAME } from '../../shared/membership/groups.ts';
 import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
 import {
   choice,
@@ -9,6 +10,7 @@ import {
   integer,
   listenUrls,
   optional,
+  optionalOrEmpty,
   setting,
   size,
   text,
@@ -65,6 +67,13 @@ export const learnerSettings = z
     ...addressBook,
     ...discoverySettings,
     data: dataFolder,
+    group: optionalOrEmpty(
+      text({
+        describe: 'the group of this learner, which holds only the stores that are placed there (default: default)',
+        pattern: GROUP_NAME,
+        must: GROUP_FORM,
+      }),
+    ),
     machines: optional(
       text({ describe: 'a JavaScript module with state machines of your own, the same at all learners', form: 'FILE' }),
     ),

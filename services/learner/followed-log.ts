@@ -58,6 +58,8 @@ export class FollowedLog {
   missingBelow = 0;
   /** A copy has replaced the log, and is not durable yet. */
   isCopyUnsaved = false;
+  /** The bytes of the rows that a running copy has brought so far. */
+  copiedBytes = 0;
   lacksSpace = false;
   hasTwoValues = false;
 

@@ -10,6 +10,7 @@ import type { LearnerEffect } from '../../shared/paxos/learner-events.ts';
 import type { LearnerOptions } from '../../shared/paxos/learner-options.ts';
 import { idsOf, quorumOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
+import { DEFAULT_GROUP } from '../../shared/membership/groups.ts';
 import type { ClusterMembers } from '../../shared/membership/member-list.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
@@ -48,12 +49,15 @@ import { ReplicatedLogs } from './replicated-log.ts';
 import type { Proposers } from './replicated-log.ts';
 import type { FollowedLog } from './followed-log.ts';
 import { FollowedLogs } from './followed-logs.ts';
+import { Placement } from './placement.ts';
 import { ReadIndex } from './read-index.ts';
 import { Waiting } from './waiting.ts';
 
 export interface LearnerNodeOptions {
   /** This learner's number, from 1. */
   readonly id: number;
+  /** Default: the default group. */
+  readonly group?: string | undefined;
   readonly quorum: QuorumSystem;
   /** The acceptors' ids, in the order of the configuration. */
   readonly acceptors: readonly number[];
@@ -116,6 +120,7 @@ export class LearnerNode {
   isStopping = false;
 
   // From a vote to the disk.
+  readonly placement: Placement;
   readonly acceptors: Acceptors;
   readonly machine: Learner;
   readonly followed: FollowedLogs;
@@ -169,6 +174,7 @@ export class LearnerNode {
       ticker(timing.roundMs / 2, () => this.#held.tick()),
     ];
 
+    this.placement = new Placement(this, options.group ?? DEFAULT_GROUP, log);
     this.acceptors = this.#makeAcceptors();
     this.machine = new Learner(quorum, this.#preferredAcceptor, options.machine);
     this.followed = new FollowedLogs(replica, this.machine, log, (changed, hasNewFault) =>
@@ -207,6 +213,7 @@ export class LearnerNode {
       this.machine.restore(name, next);
       this.agreement.copied(id, name, source, next);
     }
+    this.placement.onMembers();
     replica.listen((event) => this.#onReplica(event));
     for (const stopped of [...replica.stopped()]) this.followed.transition(stopped.log, { kind: 'fault', stopped });
   }
@@ -284,7 +291,7 @@ export class LearnerNode {
   /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
   overtaken(): string | undefined {
     for (const { log, floor, next } of this.machine.belowFloor())
-      if (floor <= next)
+      if (floor <= next && this.placement.owns(log))
         return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
     return undefined;
   }
@@ -294,7 +301,7 @@ export class LearnerNode {
     const excused = new Set(without);
     let lag = 0;
     for (const { log, head, applied } of this.machine.unsettled())
-      if (!excused.has(log)) lag += Math.max(0, head + 1 - applied);
+      if (!excused.has(log) && this.placement.owns(log)) lag += Math.max(0, head + 1 - applied);
     return lag;
   }
 
@@ -363,6 +370,14 @@ export class LearnerNode {
       this.followed.transition(other.name, { kind: 'has a place' });
       this.applier.post({ kind: 'replaced', log: other.name, next: 0 });
     }
+  }
+
+  dropStore(name: string): void {
+    this.replica.end(name);
+    this.onEnded(name);
+    this.replica.save().catch(this.#ports.onFatal);
+    // The store may come back, and acceptors must not count this learner's last report then.
+    this.onAgreed(name);
   }
 
   async adopt(log: FollowedLog, copy: CopyIn, learner: number): Promise<void> {
@@ -443,7 +458,7 @@ export class LearnerNode {
       },
       onMessage: (acceptor, message) => {
         if (this.ended.has(message.log)) this.ended.remind(acceptor, message.log);
-        else this.applier.heard(acceptor, message);
+        else if (this.placement.follows(message.log)) this.applier.heard(acceptor, message);
       },
       onEnded: (acceptor, name) => this.ended.dropped(acceptor, name),
       onTip: (acceptor, tip) => this.#readIndex.onTip(acceptor, tip),
@@ -451,7 +466,10 @@ export class LearnerNode {
         for (const message of this.#awaited.all()) this.acceptors.send(acceptor, message);
         this.#readIndex.onUp(acceptor);
       },
-      onMembers: (members) => this.#ports.onMembers?.(members),
+      onMembers: (members) => {
+        this.placement.onMembers();
+        this.#ports.onMembers?.(members);
+      },
       onUnreported: (acceptor) => this.#held.tellAll(acceptor),
       onDown: (acceptor) => this.applier.post({ kind: 'acceptor-down', acceptor }),
     });
@@ -476,6 +494,7 @@ export class LearnerNode {
     this.acceptors.tick(this.machine.behind > 0);
     this.#awaited.tick();
     this.ended.tick();
+    this.placement.tick();
     this.logs.closeIdle();
     this.retention.tick();
     this.defragmenter.tick();

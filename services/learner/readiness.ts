@@ -102,9 +102,9 @@ export class Readiness {
   }
 
   #checkCopies(): true | string {
-    const { missing } = this.#node;
+    const { missing, placement } = this.#node;
     // Probes are no values.
-    const logs = missing.toCopy().filter((log) => !isProbeLog(log));
+    const logs = missing.toCopy().filter((log) => !isProbeLog(log) && placement.owns(log));
     if (logs.length === 0) return true;
     const connected = this.#ports.connected();
     const alone = connected.length === 0 ? 'no other learner is connected' : undefined;

@@ -98,6 +98,7 @@ export class Acceptors {
     const request = {
       header: this.#header,
       add: [],
+      place: [],
       remove: members.map(writeMemberName),
       needed: Needed.NEEDED_UNSPECIFIED,
     };

@@ -4,7 +4,7 @@
  * An acceptor never makes a roster {acceptor → disk}: init hands it to the first disks, or a restore writes it. It is stored *pending*
  * at all, and an acceptor calls it *complete* only when it saw the same roster stored at all, so that no two rosters can both be
  * complete. From then on a disk that is not on it is refused, and an acceptor needs one other to start: the one that remembers its start.
- * It also needs a majority of the learners that have followed it: only they hear of its position with every vote.
+ * It also needs a majority of the learners that have followed it, in every group: only they hear of its position with every vote.
  *
  *   init                 1                              2                              3
  *   │ ── roster ───────▶ │ persist pending{1,2,3}       │ the same                     │ the same
@@ -40,12 +40,12 @@ export interface RosterSettings {
 }
 
 export type RosterEvent =
-  /** The first event, sent once. `position`: the newest journal position on the disk. `learners`: those on record there. */
+  /** The first event, sent once. `position`: the newest journal position on the disk. `learners`: those on record there, in their groups. */
   | {
       readonly kind: 'started';
       readonly state: RosterState;
       readonly position: number;
-      readonly learners?: readonly number[];
+      readonly learners?: readonly (readonly number[])[];
     }
   /** Init hands over the first roster. It is taken only by a disk that has none, and that it names. */
   | { readonly kind: 'initialise'; readonly disks: Disks }
@@ -128,8 +128,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #position = -1;
   /** The disk had no roster when this start began. */
   #cameBare = false;
-  /** The learners that were on record when this start began, and those that have told it their records. */
-  readonly #awaited = new Set<number>();
+  /** The learners that were on record when this start began, by their groups, and those that have told it their records. */
+  #awaited: Set<number>[] = [];
   readonly #greeted = new Set<number>();
 
   /** Acceptors that had no roster when they last replied. */
@@ -163,10 +163,12 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return this.#speaking ? { kind: 'speaking' } : { kind: 'waiting', refusal: this.#waitsFor() };
   }
 
-  /** The learners that this start waits for. None once a majority of those on record has answered (R5). */
+  /** The learners that this start waits for. None once a majority of each group has answered (R5). */
   get missingLearners(): number[] {
-    const missing = [...this.#awaited].filter((learner) => !this.#greeted.has(learner));
-    return this.#speaking || 2 * missing.length < this.#awaited.size ? [] : missing;
+    return (this.#speaking ? [] : this.#awaited).flatMap((group) => {
+      const missing = [...group.difference(this.#greeted)];
+      return 2 * missing.length < group.size ? [] : missing;
+    });
   }
 
   /** How this start introduces itself. Only after `started`. */
@@ -194,7 +196,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #handle(event: RosterEvent, moment: Moment, out: RosterEffect[]): void {
     switch (event.kind) {
       case 'started':
-        for (const learner of event.learners ?? []) this.#awaited.add(learner);
+        this.#awaited = (event.learners ?? []).map((group) => new Set(group));
         return this.#onStarted(event.state, event.position, moment, out);
       case 'initialise':
         return this.#onInitialise(event.disks);
@@ -217,9 +219,11 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       case 'learner':
         return this.#onLearner(event, out);
       case 'excuse':
-        return void this.#awaited.delete(event.learner);
+        for (const group of this.#awaited) group.delete(event.learner);
+        return;
       case 'closed':
-        return this.#awaited.clear();
+        this.#awaited = [];
+        return;
       default:
         assertNever(event);
     }
@@ -499,7 +503,10 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
         `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${this.#self().start}`,
       );
     const missing = this.missingLearners;
-    if (missing.length > 0) return { kind: 'too-few-learners', recorded: [...this.#awaited], missing };
+    const recorded = this.#awaited
+      .filter((group) => missing.some((id) => group.has(id)))
+      .flatMap((group) => [...group]);
+    if (missing.length > 0) return { kind: 'too-few-learners', recorded, missing };
     return starting('waiting a moment for acceptors that may object to this start');
   }
 

@@ -1,9 +1,11 @@
 /** What zones mean for a cluster. A zone is a set of machines that may fail together; a member without one is taken to fail alone. */
+import { isStoreLog } from '../machine/stores.ts';
 import type { HolderRule } from '../paxos/acceptor/holders.ts';
 import { holdersFor, toleratedLosses } from '../paxos/quorum/losses.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { hasBothQuorums } from './configuration.ts';
-import { findMember, listedIds } from './member-list.ts';
+import { DEFAULT_GROUP, groupsOf } from './groups.ts';
+import { findMember, learnersIn, listedIds, listGroups } from './member-list.ts';
 import type { ClusterMembers, MemberName } from './member-list.ts';
 
 /** The acceptors of a configuration: their ids in the order of their positions, and their quorum system. */
@@ -41,21 +43,28 @@ export function findZoneRisk(
 
 /**
  * R10: which learners must hold a slot before acceptors trim it. One of them must be left after any loss that leaves a quorum: that of
- * any N machines, and that of a zone. A list with too few learners for that needs all of them, but no fewer than `countMin`.
+ * any N machines, and that of a zone. A list with too few learners for that needs all of them, but no fewer than `countMin`. For a
+ * store, only the learners of its group count (R19).
  */
 export function makeHolderRule(list: ClusterMembers, voters: Voters | undefined, countMin: number): HolderRule {
-  const learners = listedIds(list, 'learner');
   const losses = voters === undefined ? 0 : toleratedLosses(voters.quorum);
   const mayFail = listZones(list).filter(
     (zone) => voters !== undefined && isQuorum(voters, outside(zone, list, 'acceptor', voters.ids)),
   );
-  return {
+  const among = (learners: readonly number[]): HolderRule => ({
     learners,
     count: Math.max(countMin, Math.min(holdersFor(losses), learners.length)),
     zones: mayFail
       .map((zone) => ({ zone, outside: outside(zone, list, 'learner', learners) }))
       .filter((each) => each.outside.length > 0),
-  };
+  });
+  const rule = among(listedIds(list, 'learner'));
+  if (list.placements.length === 0 && listGroups(list).every((group) => group === DEFAULT_GROUP)) return rule;
+  const byGroup = new Map<string, HolderRule>();
+  const ofGroup = (group: string): HolderRule => among(learnersIn(list, group));
+  const narrowed = (log: string): HolderRule | undefined =>
+    isStoreLog(log) ? byGroup.getOrInsertComputed(groupsOf(list, log)[0] as string, ofGroup) : undefined;
+  return { ...rule, narrowed, list: list.number };
 }
 
 function outside(zone: string, list: ClusterMembers, role: MemberName['role'], ids: readonly number[]): number[] {

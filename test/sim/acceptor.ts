@@ -339,7 +339,8 @@ export class SimAcceptor extends SimNode {
     const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const prng = world.stream(`${this.name} calls ${start}`);
     const caller = { acceptor: this, clock: this.clock(), lives: () => this.lives(start), prng };
-    const hasList = world.setup.changes?.hasList === true || world.setup.hasDns === true;
+    const hasList =
+      world.setup.changes?.hasList === true || world.setup.hasDns === true || world.setup.hasGroups === true;
     this.#caller = caller;
     return {
       ...(hasList && { connected: () => listConnected(this.#sessions as Sessions, this.#followers as Followers) }),
@@ -610,7 +611,7 @@ export class SimAcceptor extends SimNode {
   /** A learner opens its stream: it tells what it remembers, and hears which start this is and how far the logs reach. */
   follow(
     learner: SimLearner,
-    { values, remembered, roster }: Pick<FollowHello, 'values' | 'remembered' | 'roster'>,
+    { values, remembered, roster, group }: Pick<FollowHello, 'values' | 'remembered' | 'roster' | 'group'>,
     answer: (start: number, frame: FollowFrame) => void,
   ): void {
     const [followers, number, start] = [this.#followers, this.number, this.startNumber];
@@ -641,6 +642,7 @@ export class SimAcceptor extends SimNode {
         remembered,
         roster,
         zone: learner.zone,
+        group,
       }),
     );
   }

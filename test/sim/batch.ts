@@ -1,7 +1,9 @@
 /** Runs many seeds in processes of their own, and sums up what they met. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
+import { hasGroups } from './changes/groups.ts';
 import { hasChanges } from './changes/plan.ts';
+import { hasZones } from './changes/zones.ts';
 import { addCoverage, holesOf } from './coverage.ts';
 import { drawPlan } from './plan.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
@@ -84,7 +86,7 @@ export class Batch {
     if (this.#violations.length > 0 && !keepGoing) return out;
     while (out.length < CHUNK && this.#taken < seeds) {
       const seed = this.#next++;
-      if (changes && !hasChanges(seed)) continue;
+      if (changes && !hasChanges(seed) && !hasZones(seed) && !hasGroups(seed)) continue;
       if (store && drawPlan(seed).setup.store === undefined) continue;
       out.push(seed);
       this.#taken++;

@@ -121,6 +121,11 @@ export const IN_CHANGES: readonly string[] = [
   'machines lost: 2',
   'a list of members is chosen',
   'a zone is lost',
+  'a store is moved',
+  'a move is called off',
+  'a trimmed store is dropped',
+  'the old group goes down',
+  'the new group goes down',
   'a restarted acceptor is freed',
   'a leader yields to the preferred zone',
   'an acceptor is switched off',
@@ -138,6 +143,9 @@ export const SELDOM: readonly string[] = [
   'replaced without an operator',
   'struck while it proposes',
   'struck while it votes',
+  'the old group loses its disks',
+  'the new group loses its disks',
+  'a learner changes its group',
 ];
 
 /** Events that one seed in 400 meets, or fewer. A run of 1,000 seeds would often miss them by chance. */

@@ -6,6 +6,7 @@ import { ballotIn, CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Accept } from '../../shared/paxos/messages.ts';
 import { CLUSTER, SimAcceptor } from './acceptor.ts';
 import { Operator } from './changes/operator.ts';
+import { GroupOperator } from './changes/groups.ts';
 import { ZoneOperator } from './changes/zones.ts';
 import type { SimClient, SimReader } from './client.ts';
 import type { Damage } from './disk.ts';
@@ -26,6 +27,7 @@ const VERDICT_MS = 400;
 export class Faults {
   readonly operator: Operator;
   readonly zones: ZoneOperator;
+  readonly groups: GroupOperator;
   readonly init: SimInit;
   readonly #world: World;
   readonly #clients: readonly SimClient[];
@@ -59,6 +61,7 @@ export class Faults {
     };
     this.operator = new Operator(world, act);
     this.zones = new ZoneOperator(world, act);
+    this.groups = new GroupOperator(world, act);
   }
 
   /** Schedules a part. */
@@ -99,6 +102,9 @@ export class Faults {
       case 'prefer-zone':
       case 'lose-zone':
         return this.zones.do(part);
+      case 'move-store':
+      case 'regroup':
+        return this.groups.do(part);
       case 'init':
         if (part.record !== 'kept')
           this.init.record = { cluster: CLUSTER, ...(part.record === 'adopted' && { isAdopted: true }) };

@@ -13,6 +13,7 @@ import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
 import { LearnerNode, type LearnerNodePorts } from '../../services/learner/node.ts';
 import { LearnerTrace } from '../../services/learner/trace.ts';
 import { isNewer, quorumOf, type Configuration } from '../../shared/membership/configuration.ts';
+import { DEFAULT_GROUP } from '../../shared/membership/groups.ts';
 import { listedIds } from '../../shared/membership/member-list.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
@@ -27,12 +28,12 @@ import { MemoryDisk } from '../../services/local/embedded/memory-replica.ts';
 import { schedulerOn } from '../support/learner-ports.ts';
 import { onEvent } from '../support/replica.ts';
 import type { SimAcceptor } from './acceptor.ts';
+import { firstGroupOf } from './changes/groups.ts';
 import { SimProposers } from './proposal-streams.ts';
 import { hex, SimNode, type World } from './node.ts';
 import { BAD_LOG, COUNTERS, ENDED_LOG, RETENTION } from './plan.ts';
 import { InspectedStore, listRequests } from './store/inspect.ts';
 import { SimStore, STORE } from './store/node.ts';
-import type { StoreSetup } from './store/plan.ts';
 
 /** Mean milliseconds of a transaction and of a flush. */
 const COMMIT_MS = 1.5;
@@ -70,6 +71,8 @@ interface SessionTable {
 export class SimLearner extends SimNode {
   readonly role = 'learner' as const;
   readonly id: number;
+  /** Its setting. A change counts from its next start. */
+  group: string;
   #rows = new MemoryDisk();
   /** The number of its disk: it is replaced when the learner is made anew. */
   #disk = 1;
@@ -97,6 +100,7 @@ export class SimLearner extends SimNode {
   constructor(world: World, id: number) {
     super(world, `learner-${id}`);
     this.id = id;
+    this.group = world.setup.hasGroups === true ? firstGroupOf(id) : DEFAULT_GROUP;
   }
 
   get disk(): string {
@@ -106,6 +110,21 @@ export class SimLearner extends SimNode {
   /** The newest configuration, if it runs and knows a later one than the first. */
   get configuration(): Configuration | undefined {
     return this.#node === undefined ? undefined : this.#later;
+  }
+
+  /** The number of its list of members; 0 while it is down. */
+  get memberList(): number {
+    return this.#node?.replica.known.members()?.number ?? 0;
+  }
+
+  get refusesStore(): boolean {
+    return this.#node?.placement.follows(STORE) === false;
+  }
+
+  /** Whether it has rows of the log, or still tries to learn it. */
+  keeps(log: string): boolean {
+    const node = this.#node;
+    return node === undefined || node.replica.progress(log) !== undefined || node.machine.seen(log) > 0;
   }
 
   get #number(): number {
@@ -245,6 +264,7 @@ export class SimLearner extends SimNode {
     const node = new LearnerNode(
       {
         id: this.id,
+        group: this.group,
         quorum: this.#later === undefined ? world.quorum : quorumOf(this.#later),
         acceptors: this.#acceptors.map(({ id }) => id),
         replica,
@@ -260,7 +280,8 @@ export class SimLearner extends SimNode {
     );
     this.#node = node;
     this.#countLearners();
-    if (world.setup.store !== undefined) this.#startStore(node, world.setup.store);
+    this.#serveStore(node);
+    this.#watchDrops(node);
     node.start();
     this.every(25, () => {
       world.watch?.drain(this.name);
@@ -276,15 +297,36 @@ export class SimLearner extends SimNode {
 
   // ── the store ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #startStore(node: LearnerNode, setup: StoreSetup): void {
+  #watchDrops(node: LearnerNode): void {
     const { world } = this;
+    const drop = node.dropStore.bind(node);
+    node.dropStore = (log) => {
+      const needed = Math.min(this.durable(log), world.floors.get(log) ?? 0);
+      if (!world.learners.some((other) => other !== this && other.durable(log) >= needed))
+        world.violation(`R19: ${this.name} drops ${log}, and no other learner holds the slots below ${needed}`);
+      if (needed > 0) world.count('a trimmed store is dropped');
+      for (const slots of [this.#heldAtEnd, this.#shown]) slots.delete(log);
+      drop(log);
+    };
+  }
+
+  /** Serves the store while it is placed in this learner's group. */
+  #serveStore(node: LearnerNode): void {
+    const { world } = this;
+    const setup = world.setup.store;
+    if (setup === undefined || this.refusesStore) {
+      this.#store?.stop();
+      this.#store = undefined;
+      return;
+    }
     const clock = this.clock();
-    this.#store = new SimStore({
+    this.#store ??= new SimStore({
       id: this.id,
       learner: node,
       clock,
       setup,
-      others: () => world.learners.map(({ id }) => id).filter((id) => id !== this.id),
+      others: () =>
+        world.learners.map(({ id }) => id).filter((id) => id !== this.id && node.placement.isOwnedBy(id, STORE)),
       stir: () => world.stir(),
       fail: (error) => world.fail(error),
     });
@@ -350,6 +392,7 @@ export class SimLearner extends SimNode {
       onMembers: (members) => {
         world.chain.believedMembers(members);
         this.#countLearners();
+        if (this.#node !== undefined) this.#serveStore(this.#node);
       },
       copy: (from, question) => this.#copy(from, { ...question, layout: COPY_LAYOUT }),
       fillGap: (log, from, to) => {
@@ -501,7 +544,7 @@ export class SimLearner extends SimNode {
     if (this.#streams.get(position)?.isAnswered === false) node.acceptors.lost(position, 'no answer');
     const stream = { isAnswered: false };
     this.#streams.set(position, stream);
-    const hello = node.acceptors.hello(position);
+    const hello = { ...node.acceptors.hello(position), group: node.placement.group };
     this.send(acceptor, () => {
       if (number > acceptor.number) return acceptor.hearAhead(this, number);
       if (!acceptor.admits(this, number)) return;

@@ -18,7 +18,7 @@ Runs whole clusters of the shipped machines in virtual time under faults drawn f
   --seeds N        how many seeds to run (default 200); a run says how many take a minute on this machine
   --from S         the first of them (default 1)
   --store          only seeds with clients of the store
-  --changes        only seeds in which the acceptors are changed
+  --changes        only seeds that change the acceptors, lose a zone, or move the store
   --workers N      processes that run them (default: one for each core)
   --keep-going     do not stop at the first violation
   --minimise S     seconds spent on shortening the history of a violation (default 30)

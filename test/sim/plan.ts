@@ -8,6 +8,8 @@ import type { RetentionCommand } from '../../shared/machine/retention.ts';
 import { Prng } from '../support/prng.ts';
 import { hasChanges, losesMachines, withChanges, withListChanges, withLostMachines } from './changes/plan.ts';
 import type { ChangeDoing, ChangesSetup } from './changes/plan.ts';
+import { drawMoves, hasGroups } from './changes/groups.ts';
+import type { GroupDoing } from './changes/groups.ts';
 import { drawLayout, hasZones, withLostZone } from './changes/zones.ts';
 import type { ZoneDoing, Zones } from './changes/zones.ts';
 import { hex } from './node.ts';
@@ -44,6 +46,8 @@ export interface Setup {
   /** The settings name the learners by DNS, which lists only those that run. */
   readonly hasDns?: boolean;
   readonly zones?: Zones;
+  /** The learners are in two groups, between which the store moves. */
+  readonly hasGroups?: boolean;
   /** Undefined: nobody uses the store. */
   readonly store: StoreSetup | undefined;
   /** Undefined: the first configuration stays. */
@@ -108,7 +112,8 @@ export type Doing =
   | { readonly kind: 'rot'; readonly learner: number }
   | StoreDoing
   | ChangeDoing
-  | ZoneDoing;
+  | ZoneDoing
+  | GroupDoing;
 
 export type Part = { readonly at: number } & Doing;
 
@@ -151,12 +156,22 @@ const ORDINARY: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propos
 const COUNTERS_STREAM = 0x0c0047e5;
 const FINISHING_STREAM = 0x0fa15e00;
 const CHANGES_STREAM = 0x0c4a49e5;
+const GROUPS_STREAM = 0x06409005;
 const MACHINES_STREAM = 0x03ac41e5;
 /** The log with the state machine of named counters. */
 export const COUNTERS = 'counters';
 
 /** Draws a plan. The same seed gives the same plan on every machine. */
 export function drawPlan(seed: number): Plan {
+  const plan = drawWithoutMoves(seed);
+  if (plan.setup.hasGroups !== true) return plan;
+  return {
+    ...plan,
+    parts: inTime([...plan.parts, ...drawMoves(new Prng(seed ^ GROUPS_STREAM), plan.setup, plan.parts)]),
+  };
+}
+
+function drawWithoutMoves(seed: number): Plan {
   const plain = drawPlain(seed);
   if (!hasChanges(seed) && !hasZones(seed)) return plain;
   const prng = new Prng(seed ^ CHANGES_STREAM);
@@ -169,13 +184,16 @@ export function drawPlan(seed: number): Plan {
 function drawPlain(seed: number): Plan {
   const prng = new Prng(seed);
   const store = new Prng(seed ^ STORE_STREAM);
+  // The loss of several machines has its own count of the learners that must stay.
+  const isGrouped = hasGroups(seed) && !losesMachines(seed);
   const setup = {
     ...drawSetup(prng),
     losesFinishing: new Prng(seed ^ FINISHING_STREAM).chance(0.15),
     ...drawQuorums(new Prng(seed ^ QUORUM_STREAM)),
     ...(losesMachines(seed) && drawMachines(new Prng(seed ^ MACHINES_STREAM))),
+    ...(isGrouped && { hasGroups: true, learners: seed % 2 === 0 ? 4 : 5, faultsMs: 4_500, barely: false }),
     ...(hasZones(seed) && drawLayout(new Prng(seed ^ MACHINES_STREAM))),
-    store: store.chance(0.25) ? drawStoreSetup(store) : undefined,
+    store: store.chance(0.25) || isGrouped ? drawStoreSetup(store) : undefined,
   };
   const parts: Part[] = [];
   const calm = prng.chance(0.2);

@@ -226,6 +226,7 @@ class Run implements World {
       this.#reader.isDone &&
       this.#storeClients?.unfinished === undefined &&
       this.#changing() === undefined &&
+      this.#faults.groups.unfinished === undefined &&
       this.#lagging() === undefined
     );
   }
@@ -241,6 +242,7 @@ class Run implements World {
       for (const log of this.oracle.logs) {
         // The probe goes on for ever: its last slots may be under way.
         if (log.startsWith('synod.probe.') || log.startsWith(BAD_LOG)) continue;
+        if (log === STORE && learner.group !== this.#faults.groups.group) continue;
         if (this.oracle.isEnded(log)) {
           if (!learner.hasEnded(log)) return `${learner.name} has not ended log ${log}`;
           if (this.oracle.overAt(log) === Infinity) return `log ${log} is not over`;
@@ -267,7 +269,8 @@ class Run implements World {
     const clients = all.filter((client) => !client.isDone).map((client) => client.progress);
     if (!this.#reader.isDone) clients.push('a read is not answered');
     const store = this.#storeClients?.unfinished;
-    for (const more of [store, this.#changing()]) if (more !== undefined) clients.push(more);
+    for (const more of [store, this.#changing(), this.#faults.groups.unfinished])
+      if (more !== undefined) clients.push(more);
     return [...clients, this.#lagging() ?? 'learners are level', ...this.acceptors.map((a) => a.standing)];
   }
 

@@ -104,6 +104,7 @@ export class LearnerCluster {
       cluster: 'test',
       id,
       zone: undefined,
+      group: undefined,
       listen: { host: '127.0.0.1', port: this.#ports[id] ?? 0 },
       http: { host: '127.0.0.1', port: 0 },
       quorum: 'majority',

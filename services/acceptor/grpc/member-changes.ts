@@ -10,6 +10,7 @@ import {
   readListedMembers,
   readMemberNames,
   readMembers,
+  readPlacements,
   readZone,
   writeMembers,
 } from '../../../shared/wire/codec/members.ts';
@@ -57,7 +58,11 @@ export class MemberChanges {
     const both = add.find((each) => remove.some((name) => isSameMember(name, each)));
     if (both !== undefined) refuse(`${both.role} ${both.id} is named twice, in add and in remove`);
     const leaderZone = request.leaderZone && readZone(request.leaderZone, 'leader_zone');
-    const { members, lost, freed, keptBecause } = await this.#change({ add, remove, leaderZone }, readNeeded(request));
+    const place = readPlacements(request.place, 'place');
+    const { members, lost, freed, keptBecause } = await this.#change(
+      { add, remove, leaderZone, place },
+      readNeeded(request),
+    );
     return { members: writeMembers(members), lost: [...lost], freed: [...freed], keptBecause };
   }
 

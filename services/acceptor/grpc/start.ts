@@ -33,8 +33,7 @@ import { Followers } from '../followers.ts';
 import { ListedAcceptors } from './listed-acceptors.ts';
 import { MemberChanges } from './member-changes.ts';
 import { listConnected } from '../members/reconciler.ts';
-import { judgeZones, listHolders } from '../members/survival.ts';
-import { countMissing } from '../../../shared/paxos/acceptor/holders.ts';
+import { countMissingHolders, judgeZones } from '../members/survival.ts';
 import { ListedProposers } from './listed-proposers.ts';
 import { acceptorActivity, acceptorMetrics, callMetrics } from '../metrics.ts';
 import type { AcceptorMetrics } from '../metrics.ts';
@@ -523,9 +522,7 @@ class AcceptorProcess implements RunningAcceptor {
       followers: () => this.followers.size,
       holders_missing: () => {
         const state = own.core?.machine.state;
-        if (state === undefined) return 0;
-        const rule = state.holderRule();
-        return Math.max(...listHolders(state, this.followers.working()).map((holders) => countMissing(rule, holders)));
+        return state === undefined ? 0 : countMissingHolders(state, this.followers.working());
       },
       followers_behind: () => this.followers.behind,
     });

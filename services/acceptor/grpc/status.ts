@@ -1,7 +1,7 @@
 /** What an acceptor says of itself to people and tools: Status, Logs, and `/status.json`. */
 import type { AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { LogRecord } from '../../../shared/paxos/acceptor/log.ts';
-import { findSoleZone } from '../../../shared/paxos/acceptor/holders.ts';
+import { findSoleZone, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
 import { listedIds } from '../../../shared/membership/member-list.ts';
 import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
@@ -96,8 +96,9 @@ export function logsResponse(
     if (chosen.length > limit) break;
   }
   const byDisk = new Map(followers.map((follower) => [follower.disk, follower.learner]));
-  const rule = state.holderRule();
+  const ofAll = state.holderRule();
   const whyKept = (each: AcceptorLogStatus): string => {
+    const rule = ruleOfLog(ofAll, each.log);
     const holders = each.holders.filter(({ held }) => held > each.floor).map(({ disk }) => state.learnerOf(disk));
     const zone = holders.length < rule.count || each.floor > each.highest ? undefined : findSoleZone(rule, holders);
     return zone === undefined
@@ -176,14 +177,14 @@ export function overQuota({ machine: { state }, space }: Journaled): string[] {
  * refused come first, because they wait for that person. Synod's own come last, unless the journal is full.
  */
 export function keptFor(core: Journaled): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
-  const holders = core.machine.state.holderRule().count;
+  const rule = core.machine.state.holderRule();
   const refused = new Set(overQuota(core));
   const refusedLogs = [...refused].sort().slice(0, REFUSED_MAX);
   let most: { log: LogRecord; isStopped: boolean; rank: number; slots: number } | undefined;
   for (const log of core.machine.state.logs.values()) {
     const slots = log.highest + 1 - log.floor;
     if (slots <= 0) continue;
-    const isStopped = isHeldBack(log.holders.values(), holders);
+    const isStopped = isHeldBack(log.holders.values(), ruleOfLog(rule, log.name).count);
     const rank = isStopped || refused.has(log.name) ? 2 : core.space.journal.hasRoom && isOwn(log.name) ? 0 : 1;
     if (most === undefined || (rank - most.rank || slots - most.slots) > 0) most = { log, isStopped, rank, slots };
   }

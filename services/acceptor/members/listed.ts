@@ -1,6 +1,6 @@
 /** The list of members as one acceptor goes by it: who may connect, whom a start waits for, and whose disks let it trim (R18). */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { applyChange, findMember, isSameMember, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
+import { applyChange, findMember, isSameMember } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, ListedMember, MemberName } from '../../../shared/membership/member-list.ts';
 import { makeHolderRule } from '../../../shared/membership/zones.ts';
 import type { Voters } from '../../../shared/membership/zones.ts';
@@ -49,7 +49,7 @@ export class ListedMembers {
       ...Array.from(proposer?.members.keys() ?? [], (id) => ({ role: 'proposer', id }) as const),
       ...Array.from(learners, (id) => ({ role: 'learner', id }) as const),
     ];
-    return applyChange(NO_MEMBERS, { add: names.map((name) => this.makeEntry(name)) });
+    return applyChange(this.chosen, { add: names.map((name) => this.makeEntry(name)) });
   }
 
   /** The entry for a member that joins because of the settings. An address from DNS is left out, because it would soon be stale. */

@@ -1,11 +1,12 @@
 /**
- * Keeps the list of members in step with the settings, with DNS, and with the zones that members report (R18). This is how a cluster gets
+ * Keeps the list of members in step with the settings, with DNS, and with the zones and groups that members report (R18). This is how a cluster gets
  * its first list, and why scaling on Kubernetes needs no command.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { holdBothQuorums, idsOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { applyChange, findMember, hasSameContents, isSameMember } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, MemberName } from '../../../shared/membership/member-list.ts';
 import type { Standing } from '../../../shared/wire/codec/succession.ts';
@@ -19,12 +20,13 @@ import { findShortfall } from './shortfall.ts';
 /** A proposer or learner with an open stream to this acceptor. `zone` is the one that it has reported, and may be empty. */
 interface ConnectedMember extends MemberName {
   readonly zone: string;
+  readonly group?: string;
 }
 
 export function listConnected(sessions: Sessions, followers: Followers): ConnectedMember[] {
   return [
     ...sessions.status().map(({ proposer: id, zone }) => ({ role: 'proposer', id, zone }) as const),
-    ...followers.status().map(({ learner: id, zone }) => ({ role: 'learner', id, zone }) as const),
+    ...followers.status().map(({ learner: id, zone, group }) => ({ role: 'learner', id, zone, group }) as const),
   ];
 }
 
@@ -105,14 +107,15 @@ export class Reconciler {
     connected: readonly ConnectedMember[],
   ): ClusterMembers {
     const { members } = this.#own;
-    const reported = [
+    const reported: ConnectedMember[] = [
       ...standings.flatMap(({ acceptor: id, zone }) => (zone === '' ? [] : ({ role: 'acceptor', id, zone } as const))),
       ...connected.filter((member) => members.findRefusal(member, list) === undefined),
     ];
     // A member that restarts without its setting keeps its zone, or acceptors would trim what only that zone holds.
     const add = reported.map((member) => {
       const entry = findMember(list, member) ?? members.makeEntry(member);
-      return { ...entry, zone: member.zone === '' ? entry.zone : member.zone };
+      const zone = member.zone === '' ? entry.zone : member.zone;
+      return { ...entry, zone, group: member.group === DEFAULT_GROUP ? undefined : member.group };
     });
     // Settings may have a mistake, or be older than a host that is down just now, so every acceptor has to agree.
     const isUnwanted = (member: MemberName): boolean =>

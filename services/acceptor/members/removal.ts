@@ -4,7 +4,7 @@
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationMember } from '../../../shared/membership/configuration.ts';
-import { applyChange, listedIds } from '../../../shared/membership/member-list.ts';
+import { applyChange, listedIds, listGroups } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
 import { CALL_MS, gather } from '../../../shared/reconfiguration/peer.ts';
 import type { Followers } from '../followers.ts';
@@ -59,7 +59,11 @@ export async function changeMembers(
   const learners = [...(change.remove ?? []), ...(change.drop ?? [])].flatMap(({ role, id }) =>
     role === 'learner' ? id : [],
   );
-  const apply = (list: ClusterMembers): ClusterMembers => requireEachRole(list, applyChange(list, change));
+  const apply = (list: ClusterMembers): ClusterMembers => {
+    const after = requireEachRole(list, applyChange(list, change));
+    if (needed === 'holders') requireEachGroup(list, after);
+    return after;
+  };
   const leaving = { learners, after: apply(own.members.list), needed };
   const update = (list: ClusterMembers): ClusterMembers => {
     // Two removals at different acceptors must not each count on the learner that the other one removes.
@@ -105,6 +109,18 @@ function requireEachRole(before: ClusterMembers, after: ClusterMembers): Cluster
   return after;
 }
 
+function requireEachGroup(before: ClusterMembers, after: ClusterMembers): void {
+  const emptied = new Set(listGroups(before)).difference(new Set(listGroups(after)));
+  for (const { log, groups } of after.placements) {
+    const group = groups.find((each) => emptied.has(each));
+    if (group !== undefined)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `group ${group} would have no learner left for log ${log}: move that store to another group first`,
+      );
+  }
+}
+
 /** This acceptor's answer to `changeMembers`. */
 export function excuse(own: Configurations, followers: Followers, { learners, after, needed }: Leaving): Excused {
   const { core, members } = own;
@@ -116,10 +132,9 @@ export function excuse(own: Configurations, followers: Followers, { learners, af
   const returning = connected.find(
     ({ learner: id }) => members.findRefusal({ role: 'learner', id }, after) === undefined,
   );
-  const required = needed === 'holders' ? rule : { ...rule, count: needed === 'one' ? 1 : 0, zones: [] };
   const objection =
     returning === undefined
-      ? findShortfall(state, required, followers.working())
+      ? findShortfall(state, rule, followers.working(), { holders: undefined, one: 1, none: 0 }[needed])
       : `learner ${returning.learner} is still connected (perhaps it is just paused), and would join again: end its process first`;
   // Learners that still run go on reporting, and floors that rise on their word would make this answer untrue before the list is chosen.
   if (objection === '' && connected.length > 0) core.post({ kind: 'pause-trimming', ms: 2 * CALL_MS.ballot });

@@ -1,13 +1,19 @@
 /** Which trimmed values the learners that stay would lack, if others left the list. */
-import { countMissing, counts, findSoleZone } from '../../../shared/paxos/acceptor/holders.ts';
+import { countMissing, counts, findSoleZone, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
 import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
 import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
 
 const LOST_LINES_MAX = 1_000;
 
-/** For people: a log whose trimmed values too few of these learners hold; empty if there is none. */
-export function findShortfall(state: AcceptorState, rule: HolderRule, working: readonly number[]): string {
+/** For people: a log whose trimmed values too few of these learners hold; empty if there is none. With `count`, so many holders are enough, in any zones. */
+export function findShortfall(
+  state: AcceptorState,
+  ofAll: HolderRule,
+  working: readonly number[],
+  count?: number,
+): string {
   for (const log of state.logs.values()) {
+    const rule = { ...ruleOfLog(ofAll, log.name), ...(count !== undefined && { count, zones: [] }) };
     const holders = state.holdersOfTrimmed(log, working).filter((learner) => counts(rule, learner));
     if (log.floor === 0 || countMissing(rule, holders) === 0) continue;
     const few =

@@ -1,7 +1,8 @@
 /** What the cluster survives now, as one acceptor sees it: how many learners hold the trimmed values, and which zones may fail. */
 import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
 import type { ZoneRisk } from '../../../shared/membership/zones.ts';
-import { counts } from '../../../shared/paxos/acceptor/holders.ts';
+import { countMissing, counts, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
+import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
 import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 
@@ -10,12 +11,24 @@ import type { Configurations } from '../reconfiguration/configurations.ts';
  * than the rule needs now: slots that three acceptors trimmed may be on only two disks after a change to five.
  */
 export function listHolders(state: AcceptorState, learners: readonly number[]): number[][] {
-  const rule = state.holderRule();
-  const listed = learners.filter((learner) => counts(rule, learner));
-  const sets = new Map([[listed.join(), listed]]);
+  return Array.from(findHolders(state, learners), ([, holders]) => holders);
+}
+
+/** How many further learners would have to work and catch up, for the log that lacks most. */
+export function countMissingHolders(state: AcceptorState, learners: readonly number[]): number {
+  return Math.max(...findHolders(state, learners).map(([rule, holders]) => countMissing(rule, holders)));
+}
+
+function findHolders(state: AcceptorState, learners: readonly number[]): [HolderRule, number[]][] {
+  const ofAll = state.holderRule();
+  const listed = learners.filter((learner) => counts(ofAll, learner));
+  const sets = new Map<string, [HolderRule, number[]]>([['', [ofAll, listed]]]);
   for (const log of state.logs.values()) {
-    const holders = log.floor === 0 ? listed : state.holdersOfTrimmed(log, listed);
-    if (holders.length < listed.length) sets.set(holders.join(), holders);
+    const rule = ruleOfLog(ofAll, log.name);
+    const counted = rule === ofAll ? listed : listed.filter((learner) => counts(rule, learner));
+    const holders = log.floor === 0 ? counted : state.holdersOfTrimmed(log, counted);
+    if (holders.length < listed.length)
+      sets.set(`${holders.join()} of ${rule.learners?.join() ?? ''}`, [rule, holders]);
   }
   return [...sets.values()];
 }

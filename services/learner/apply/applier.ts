@@ -20,6 +20,7 @@ import { NO_SPACE } from './backlog.ts';
 import type { Backlog } from './backlog.ts';
 import type { FollowedLog, Work } from '../followed-log.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
+import type { Placement } from '../placement.ts';
 
 export interface ApplierPorts {
   readonly clock: Clock;
@@ -38,6 +39,7 @@ export interface ApplierOwner {
   readonly replica: Replica;
   readonly followed: FollowedLogs;
   readonly backlog: Backlog;
+  readonly placement: Placement;
   /** Carries out what the Paxos learner asks for, other than applying values. */
   perform(effect: Exclude<LearnerEffect, { readonly kind: 'chosen' }>): void;
   /** All slots below `next` can be read. */
@@ -92,9 +94,13 @@ export class Applier {
     this.#inbox.post(isKept ? { kind: 'acceptor', from, message } : withoutVotes(from, message));
   }
 
-  /** An event about a log that was ended does not reach the machine, which would begin to learn that log again. */
+  /** News of a log that was ended or has left this group does not reach the machine, which would begin to learn that log again. */
   post(event: LearnerEvent): void {
-    if (event.kind === 'ended' || !('log' in event) || !this.#node.replica.isGone(event.log)) this.#inbox.post(event);
+    const { replica, placement } = this.#node;
+    if ('log' in event && event.kind !== 'ended') {
+      if (replica.isGone(event.log) || (event.kind !== 'stopped' && !placement.follows(event.log))) return;
+    }
+    this.#inbox.post(event);
   }
 
   /** Builds the index of a store, before anything more is applied to its log. */
@@ -141,7 +147,7 @@ export class Applier {
     // A save may have made room.
     this.#wake();
     if (machine.behind === 0 || (backlog.isFull && machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG))) return;
-    const full = [...this.#withoutRoom(), ...backlog.withoutSpace];
+    const full = [...this.#withoutRoom(), ...backlog.withoutSpace, ...this.#node.placement.leaving];
     // The tick goes behind what the sockets hold. After a stall of this process, it would ask for votes that have come long ago.
     this.#ports.soon(() => this.#inbox.post({ kind: 'tick', full }));
   }

@@ -7,6 +7,7 @@
  * unknown which state is right, so every learner that differs stops the log. Other logs continue.
  */
 import { toHex } from '../../../shared/machine/bytes.ts';
+import { isStoreLog } from '../../../shared/machine/stores.ts';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
@@ -55,6 +56,8 @@ function differsIn({ mine, theirs }: Divergence, learner: number): boolean {
 export class Agreement {
   /** False until the list of members has arrived, if only DNS names the learners. No majority is counted until then. */
   knowsAll = true;
+  /** The number of learners in this one's group, which alone count for a store (R19). Undefined: all learners count. */
+  groupSize: number | undefined;
   #learners: number;
   readonly #checkpointSlots: number;
   readonly #self: number;
@@ -75,9 +78,13 @@ export class Agreement {
     this.knowsAll = knowsAll;
   }
 
-  /** There is no other learner. */
-  get isAlone(): boolean {
-    return this.#learners === 1 && this.knowsAll;
+  /** No other learner counts for this log. */
+  isAloneWith(log: string): boolean {
+    return this.#countFor(log) === 1 && this.knowsAll;
+  }
+
+  #countFor(log: string): number {
+    return isStoreLog(log) ? (this.groupSize ?? this.#learners) : this.#learners;
   }
 
   /** The digests of a learner no longer count: it has a new disk, or has left the cluster. */
@@ -172,7 +179,8 @@ export class Agreement {
     const { reports, copiedBelow } = this.#comparedOf(log);
     const equal = [...reports.values()].filter((report) => (report.equal?.slot ?? -1) >= copiedBelow);
     const originals = equal.filter(({ source }) => source === 0);
-    return equal.length >= Math.max(2, this.#learners - 1) || originals.length > Math.max(1, this.#learners / 2);
+    const all = this.#countFor(log);
+    return equal.length >= Math.max(2, all - 1) || originals.length > Math.max(1, all / 2);
   }
 
   #comparedOf(log: string): Compared {
@@ -219,7 +227,7 @@ export class Agreement {
    */
   #majorityOf(log: string, divergence: Divergence): string | undefined {
     if (!this.knowsAll) return undefined;
-    const majority = Math.floor(this.#learners / 2) + 1;
+    const majority = Math.floor(this.#countFor(log) / 2) + 1;
     const reports = this.#logs.get(log)?.reports;
     for (const [digest, group] of groupsOf(divergence.mine, divergence.theirs)) {
       const members = group.map((learner) => learner ?? this.#self);
@@ -236,7 +244,7 @@ export class Agreement {
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
   agreed(log: string, held: number): number {
     // The only learner has no one to compare with: its state is the only one.
-    if (this.isAlone && !this.#divergences.has(log)) return held;
+    if (this.isAloneWith(log) && !this.#divergences.has(log)) return held;
     return Math.min(this.#logs.get(log)?.agreed ?? 0, held);
   }
 
@@ -315,7 +323,7 @@ export class Agreement {
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };
-    const all = this.#learners;
+    const all = this.#countFor(log);
     if (!this.knowsAll) return { kind: 'diverged', text: `${text}. No acceptor has said yet which learners there are` };
     const silent = all - 1 - theirs.size;
     if (silent > 0)

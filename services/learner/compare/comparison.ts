@@ -10,6 +10,7 @@ import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
 import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { Agreement, Divergence } from './agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
+import type { Placement } from '../placement.ts';
 
 /** What one learner tells another. */
 export interface Comparisons {
@@ -24,6 +25,7 @@ export interface Compared {
   readonly agreement: Agreement;
   readonly followed: FollowedLogs;
   readonly scheduler: Scheduler;
+  readonly placement: Placement;
   /** Another learner has all slots of the log below `next`. */
   onKnown(log: string, next: number): void;
   /** Learners agree on more of the log. */
@@ -115,8 +117,8 @@ export class Comparison {
    * behind has many logs that only wait for their turn.
    */
   noFurtherElsewhere(connected: readonly number[]): string[] {
-    if (connected.length === 0 && !this.#node.agreement.isAlone) return [];
     return [...this.#stalled]
+      .filter(([log]) => connected.length > 0 || this.#node.agreement.isAloneWith(log))
       .filter(([log, said]) => connected.every((learner) => said.has(learner)) && !this.#isFurtherElsewhere(log, said))
       .map(([log]) => log);
   }
@@ -185,7 +187,9 @@ export class Comparison {
 
   #hearLearned(learner: number, learned: readonly Learned[]): void {
     const { replica, agreement, followed } = this.#node;
-    for (const { log, watermark, held, source } of learned) {
+    for (const report of learned) {
+      const { log, watermark, held, source } = report;
+      this.#node.placement.onReport(learner, report);
       agreement.reached(learner, log, watermark);
       this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
       // Only acceptors name logs that are not here.
@@ -205,7 +209,7 @@ export class Comparison {
   #hearDigest(learner: number, { log, slot, digest }: Digest): void {
     if (digest.length !== DIGEST_BYTES)
       refuse(`a digest has ${digest.length} bytes: ${String(DIGEST_BYTES)} are needed`);
-    const mine = this.#digestAt(log, slot);
+    const mine = this.#node.placement.isPeer(learner, log) ? this.#digestAt(log, slot) : undefined;
     if (mine === undefined || slot === 0) return;
     const { id, replica, agreement } = this.#node;
     if (agreement.compare(learner, log, slot, mine, digest)) this.#node.onAgreed(log);
@@ -225,7 +229,7 @@ export class Comparison {
     // What is damaged counts as nothing until a copy has replaced it, also if digests of it were sent before.
     const progress = followed.find(log)?.isDamaged === true ? undefined : replica.progress(log);
     const { next = 0, held = 0, first = 0, source = 0 } = progress ?? {};
-    out.learned.push({ log, watermark: next, held, first, source });
+    out.learned.push({ log, watermark: next, held, first, source, placedBy: this.#node.placement.placedBy(log) });
   }
 
   /** The digest at the end of a log needs its session table. While a large one is being loaded there is none, and a later tick compares it. */

@@ -44,7 +44,7 @@ export class Copier {
 
   /** Copies a log once it is its turn. Ask again while the log needs it: after failures, more and more of these calls are passed over. */
   ask(log: FollowedLog): void {
-    if (this.#node.isStopping || this.#running.has(log)) return;
+    if (this.#node.isStopping || this.#running.has(log) || !this.#node.placement.follows(log.name)) return;
     const attempts = (log.attempts ??= this.#newAttempts());
     // Every learner is asked at once. If none could help, each round comes later, because a copy that breaks off leaves work behind.
     const rounds = Math.floor(attempts.failures / (this.#ports.learners().length || Infinity));
@@ -91,7 +91,10 @@ export class Copier {
   #start(log: FollowedLog, attempts: CopyAttempts): void {
     this.#queued.delete(log);
     const learners = this.#ports.learners().filter((each) => log.majority?.includes(each) ?? true);
-    const quick = attempts.failures > 0 ? [] : learners.filter((each) => !this.#slow.has(each));
+    // After a failure all learners are asked, because those of a store's former group may be the only ones that have it.
+    const isLikely = (each: number): boolean =>
+      each === attempts.giver || this.#node.placement.isOwnedBy(each, log.name);
+    const quick = attempts.failures > 0 ? [] : learners.filter((each) => isLikely(each) && !this.#slow.has(each));
     const among = quick.length > 0 ? quick : learners;
     const learner = among.find((each) => each === attempts.giver) ?? among[attempts.turn++ % among.length];
     attempts.giver = undefined;

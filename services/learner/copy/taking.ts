@@ -17,6 +17,7 @@ import { NO_SPACE } from '../apply/backlog.ts';
 import { SWEPT_ROWS } from '../apply/disk.ts';
 import type { FollowedLog } from '../followed-log.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
+import type { Placement } from '../placement.ts';
 import type { Waiting } from '../waiting.ts';
 
 export interface CopyLimits {
@@ -39,6 +40,7 @@ export interface Taker {
   readonly machine: Learner;
   readonly followed: FollowedLogs;
   readonly applier: Applier;
+  readonly placement: Placement;
   readonly waiting: Waiting;
   readonly scheduler: Scheduler;
   readonly copyLimits: CopyLimits;
@@ -62,6 +64,7 @@ export async function takeBatches(node: Taker, log: FollowedLog, parts: Parts): 
     if (needed > (replica.progress(log.name)?.next ?? 0) && !(await waiting.until(log.name, needed, STALL_MS, false)))
       throw new SynodError('ABORTED', `slots below ${needed} were not applied within ${STALL_MS} ms`);
     await applier.hasRoom(log.name);
+    node.placement.requireFollowed(log.name);
     if (log.lacksSpace) {
       await replica.save();
       if (first >= machine.floor(log.name) || !hasSpace(replica, false))
@@ -88,18 +91,22 @@ export async function takeRows(
   try {
     for (let rows = await parts.rows(), taken = 1; rows !== undefined; rows = await parts.rows(), taken++) {
       if (replica.isEnded(log.name)) throw endedError(log.name);
+      node.placement.requireFollowed(log.name);
       // An abandoned copy may be what fills the disk.
       while (!hasSpace(replica, isBesideOwn) && replica.sweep(SWEPT_ROWS)) await replica.save();
       if (taken > SMALL_PARTS && !hasSpace(replica, isBesideOwn)) throw noSpaceError(log.name, isBesideOwn);
       copy.add(rows);
+      log.copiedBytes += rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
       if (replica.unsavedBytes >= UNSAVED_BYTES || replica.isNearlyFull) await replica.save();
     }
     await scheduler.run('background', log.name, untilStopping(node, replica.complete(copy)));
-    if (!log.isReplaceable || (log.majority !== undefined && !log.majority.includes(learner)))
+    node.placement.requireFollowed(log.name);
+    if (log.state === 'ended' || !log.isReplaceable || (log.majority !== undefined && !log.majority.includes(learner)))
       throw new SynodError('ABORTED', `log "${log.name}" was stopped meanwhile, and this copy cannot make it go on`);
     await node.adopt(log, copy, learner);
   } finally {
     replica.abandon(copy);
+    log.copiedBytes = 0;
   }
 }
 

@@ -104,6 +104,12 @@ export function nameOf(learner: number): string {
   return `learner-${learner}`;
 }
 
+/** The reverse of `nameOf`; undefined for a member that no learner has taken over. */
+export function learnerNamed(name: string): number | undefined {
+  const [, id] = /^learner-(\d+)$/.exec(name) ?? [];
+  return id === undefined ? undefined : Number(id);
+}
+
 /**
  * The unstarted member with this URL, or else one on its host: operators of etcd give another port for peers than for
  * clients.

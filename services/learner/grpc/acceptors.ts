@@ -15,6 +15,7 @@ import { raw } from '../../../shared/wire/raw.ts';
 export interface AcceptorStreamsPorts {
   readonly learnerDisk: string;
   readonly zone: string | undefined;
+  readonly group: string | undefined;
   /** The node's part, which is created after this one. */
   readonly acceptors: () => Acceptors;
   /** Counts the slots of votes that came from an acceptor. */
@@ -92,11 +93,11 @@ export class AcceptorStreams {
   }
 
   #link(id: number, address: string, position: number, header: Header): AcceptorStream {
-    const { learnerDisk, zone, acceptors, onVotes } = this.#ports;
+    const { learnerDisk, zone, group, acceptors, onVotes } = this.#ports;
     const member = new Member('acceptor', id, address, this.#host, FOR_VALUES);
     const stream: AcceptorStream['stream'] = member.stream({
       method: raw(AcceptorServiceService.follow),
-      hello: () => encodeFollowHello({ header, learnerDisk, zone, ...acceptors().hello(position) }),
+      hello: () => encodeFollowHello({ header, learnerDisk, zone, group, ...acceptors().hello(position) }),
       frame: (messages) => {
         const frame = encodeFromLearner(messages);
         return messages.includes(PROBE) ? Buffer.concat([frame, member.pulse()]) : frame;

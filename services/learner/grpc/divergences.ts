@@ -26,10 +26,13 @@ export function restoreDivergences(
 }
 
 /** A log stays on the list until it is agreed up to the slot at which it diverged, or ended. It has digests while it is stopped. */
-export function keepDivergences({ agreement, followed, ended }: LearnerNode, kept: KeptList<Disputed>): void {
+export function keepDivergences(
+  { agreement, followed, ended, placement }: LearnerNode,
+  kept: KeptList<Disputed>,
+): void {
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)
-    if (agreement.agreed(log, slot) < slot && !ended.has(log)) open.set(log, [log, slot]);
+    if (agreement.agreed(log, slot) < slot && !ended.has(log) && placement.follows(log)) open.set(log, [log, slot]);
   for (const { log, slot, mine, theirs } of agreement.divergences()) {
     // A start would not know that a copy only repeats its source, so that digest is asked for again.
     const said = [...theirs]

@@ -40,6 +40,7 @@ export interface ServiceParts {
   readonly sessionTables: SessionTables;
   readonly peers: Peers;
   readonly copies: Pick<LearnerNode, 'copies' | 'applier'>;
+  readonly placement: LearnerNode['placement'];
   readonly forget: (request: ForgetLearnerRequest) => Promise<ForgetLearnerResponse>;
   readonly status: StatusPages;
   readonly backup: ReportedBackup;
@@ -54,6 +55,11 @@ export interface ServiceParts {
 export function learnerService(parts: ServiceParts): ServedService {
   const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forget, status, metrics } = parts;
   const { requireConfirmed } = parts;
+  const guardStore = (log: string, call: Call): void => {
+    // The log of a store holds what its users may not all see.
+    if (isStoreLog(log)) requireOperator(call, 'the commands of a store');
+    parts.placement.requireFollowed(log);
+  };
   const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: Call): T => {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
@@ -103,11 +109,6 @@ export function learnerService(parts: ServiceParts): ServedService {
       return serveCopy(copies, request, call);
     },
   });
-}
-
-/** The log of a store holds what its users may not all see. */
-function guardStore(log: string, call: Call): void {
-  if (isStoreLog(log)) requireOperator(call, 'the commands of a store');
 }
 
 async function counted<T>(metrics: LearnerMetrics, kind: ReadKind, answer: Promise<T>): Promise<T> {

@@ -310,6 +310,7 @@ class LearnerProcess implements RunningLearner {
       subscriptions: this.#subscriptions,
       peers: this.#peers,
       copies: this.#node,
+      placement: this.#node.placement,
       status: this.#status,
       backup: this.#backup,
       metrics: this.#counts,
@@ -343,6 +344,7 @@ class LearnerProcess implements RunningLearner {
     this.#peers.count();
     // A majority for a state may have come or gone with the number of learners.
     this.#node.onDivergence();
+    this.#stores.onMembers();
   }
 
   #isNewer(told: Configuration): boolean {
@@ -360,6 +362,7 @@ class LearnerProcess implements RunningLearner {
       },
       learnerDisk: this.replica.identity.disk,
       zone: this.#config.zone,
+      group: this.#config.group,
       acceptors: () => this.#node.acceptors,
       onVotes: (acceptor, slots) => {
         this.#counts.votes(acceptor, slots);
@@ -389,6 +392,7 @@ class LearnerProcess implements RunningLearner {
     return new LearnerNode(
       {
         id: config.id,
+        group: config.group,
         quorum,
         acceptors,
         replica: this.replica,

@@ -7,6 +7,7 @@ import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import { bytesOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { writeRemembered } from '../../../shared/wire/codec/introduction.ts';
+import { writeMembers } from '../../../shared/wire/codec/members.ts';
 import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type {
@@ -35,7 +36,7 @@ export interface StatusOptions {
   readonly stalled: () => readonly string[];
   readonly storeBytes: () => number;
   /** The stores, and the addresses at which clients of etcd reach them here. */
-  readonly stores: () => Pick<Stores, 'url' | 'places'>;
+  readonly stores: () => Pick<Stores, 'url' | 'places' | 'isServing'>;
 }
 
 const LOGS_MAX = 1_000;
@@ -59,13 +60,14 @@ export class StatusPages {
   constructor(options: StatusOptions) {
     const { node, host } = options;
     this.#options = options;
+    const isOwned = (log: string): boolean => node.placement.owns(log);
     const findMissing = () => {
       const unappliedLogs = this.#neverApplied().length;
       return {
         logs: node.replica.logCount + unappliedLogs,
         unappliedLogs,
-        lost: namedInStatus(node.missing.lost()),
-        lacking: namedInStatus(node.missing.all()),
+        lost: namedInStatus(node.missing.lost().filter(isOwned)),
+        lacking: namedInStatus(node.missing.all().filter(isOwned)),
       };
     };
     // This pass goes through the stopped logs, too.
@@ -79,7 +81,8 @@ export class StatusPages {
 
   status(): Omit<LearnerServiceStatusResponse, 'backupExpected'> {
     const { host, node, proposers, subscriptions, storeBytes, stores } = this.#options;
-    const { replica, followed } = node;
+    const { replica, followed, placement } = node;
+    const members = replica.known.members();
     return {
       process: host.process(),
       header: writeHeader(host.header),
@@ -96,13 +99,18 @@ export class StatusPages {
       stoppedLogs: followed.stoppedCount,
       stalled: this.#options
         .stalled()
-        .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && followed.stopOf(log) === undefined)
+        .filter(
+          (log) => log.startsWith(MACHINE_LOG_PREFIX) && followed.stopOf(log) === undefined && placement.owns(log),
+        )
         .sort()
         .slice(0, STOPPED_MAX),
       lacksProposer: proposers.isPartitioned,
       proposers: proposers.links(),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
+      servesStores: stores().isServing,
+      group: placement.group,
+      members: members && writeMembers(members),
     };
   }
 
@@ -130,6 +138,7 @@ export class StatusPages {
       cluster: header.cluster,
       configuration: header.configuration,
       disk: replica.identity.disk,
+      group: node.placement.group,
       process,
       stopped: followed.stopped(STOPPED_MAX),
       stoppedLogs: followed.stoppedCount,
@@ -175,9 +184,10 @@ export class StatusPages {
     };
   }
 
-  /** The names of all logs. */
+  /** The names of all logs, without the stores that are moving here or have left. */
   #logs(): string[] {
-    return [...this.#options.node.replica.names(), ...this.#neverApplied()];
+    const { replica, placement } = this.#options.node;
+    return [...replica.names(), ...this.#neverApplied()].filter((log) => placement.owns(log));
   }
 
   /** A log may stop, or be lost, before anything of it is applied. */
@@ -189,6 +199,7 @@ export class StatusPages {
 
   #has(log: string): boolean {
     const { node } = this.#options;
+    if (!node.placement.owns(log)) return false;
     return (
       node.replica.progress(log) !== undefined || node.followed.find(log)?.stop !== undefined || node.missing.has(log)
     );

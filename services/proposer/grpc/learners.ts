@@ -11,6 +11,7 @@ import type { Timing } from '../../../shared/base/timing.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { groupOf, owns } from '../../../shared/membership/groups.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
@@ -40,11 +41,18 @@ export interface LearnerPorts extends MemberPorts {
   readonly onHearsay?: (told: Configuration) => void;
 }
 
+interface Said {
+  readonly at: number;
+  /** The reasons, by log. */
+  readonly stopped: ReadonlyMap<string, string>;
+  readonly owns: (log: string) => boolean;
+}
+
 interface LearnerLink {
   readonly member: Member;
   asking: boolean;
   /** Its last status, also from an earlier address: when it came, and which logs are stopped there, with the reason. */
-  said: { readonly at: number; readonly stopped: ReadonlyMap<string, string> } | undefined;
+  said: Said | undefined;
 }
 
 export class LearnerLinks {
@@ -198,7 +206,7 @@ export class LearnerLinks {
     member.connection
       .unary(LearnerServiceService.status, request, { timeoutMs: this.#ports.timing.callMs })
       .then(
-        ({ header, stopped, lost, process }) => {
+        ({ header, stopped, lost, process, members, group }) => {
           // The address of a learner that is gone may be given to another one.
           if (header !== undefined && header.id !== member.id) {
             const wrong = member.wrongAddress({ role: 'learner', id: header.id });
@@ -212,6 +220,7 @@ export class LearnerLinks {
           if (process?.configuration !== undefined) this.#onConfiguration(process.configuration);
           link.said = {
             at: this.#ports.clock.now(),
+            owns: (log) => owns(members, groupOf({ group }), log),
             stopped: new Map([
               ...lost.map((log) => [log, LOST] as const),
               ...stopped.map(({ log, reason }) => [log, shortened(reason)] as const),
@@ -232,8 +241,9 @@ export class LearnerLinks {
   #stoppedEverywhere(): ReadonlyMap<string, string> {
     // A learner that is away may be restarting, so its last status counts for a while.
     const after = this.#ports.clock.now() - this.#ports.timing.idleMs;
-    const [first, ...others] = this.#links.flatMap(({ said }) => (said !== undefined && said.at > after ? [said] : []));
-    return new Map([...(first?.stopped ?? [])].filter(([log]) => others.every(({ stopped }) => stopped.has(log))));
+    const all = this.#links.flatMap(({ said }) => (said !== undefined && said.at > after ? [said] : []));
+    const named = all.flatMap((said) => [...said.stopped].filter(([log]) => said.owns(log))).reverse();
+    return new Map(named.filter(([log]) => all.every((said) => said.stopped.has(log) || !said.owns(log))));
   }
 
   /** Asks one learner after the other, the next if the one before failed or takes long. The first answer counts. */

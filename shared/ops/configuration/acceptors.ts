@@ -18,7 +18,7 @@ import { connect } from '../../rpc/connection.ts';
 import type { Method } from '../../rpc/methods.ts';
 import { secretFor } from '../../rpc/keyring.ts';
 import { readConfiguration, readHistory, writeConfiguration } from '../../wire/codec/configuration.ts';
-import { readMembers, writeListedMember, writeMemberName } from '../../wire/codec/members.ts';
+import { readMembers, writeListedMember, writeMemberName, writePlacement } from '../../wire/codec/members.ts';
 import { readStanding } from '../../wire/codec/succession.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
@@ -166,13 +166,14 @@ export class Acceptors {
 
   /** Has a list of members with this change chosen (R18). `needed` says what the learners that stay must hold. */
   changeMembers(
-    { add = [], remove = [], leaderZone }: Omit<MembersChange, 'drop'>,
+    { add = [], remove = [], place = [], leaderZone }: Omit<MembersChange, 'drop'>,
     needed: Needed = Needed.NEEDED_UNSPECIFIED,
   ): Promise<ChangeMembersResponse> {
     const request = {
       header: clientHeader(),
       add: add.map(writeListedMember),
       remove: remove.map(writeMemberName),
+      place: place.map(writePlacement),
       leaderZone,
       needed,
     };

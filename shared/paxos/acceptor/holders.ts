@@ -7,6 +7,14 @@ export interface HolderRule {
   readonly count: number;
   /** The zones whose loss a slot must survive. For each, one of the learners outside it must hold the slot. */
   readonly zones: readonly { readonly zone: string; readonly outside: readonly number[] }[];
+  /** The rule of a log that only some of these learners hold (R19); undefined for any other log. */
+  readonly narrowed?: (log: string) => HolderRule | undefined;
+  /** The number of the list of members that `narrowed` follows. */
+  readonly list?: number;
+}
+
+export function ruleOfLog(rule: HolderRule, log: string): HolderRule {
+  return rule.narrowed?.(log) ?? rule;
 }
 
 export const ANY_TWO_DISKS: HolderRule = { count: 2, zones: [] };

@@ -1,6 +1,6 @@
 /** An acceptor drops votes once enough learner disks hold them (R10), and whole logs once enough say that they were ended. */
 import type { Held } from '../messages.ts';
-import { countMissing, counts, findHeldSlot } from './holders.ts';
+import { countMissing, counts, findHeldSlot, ruleOfLog } from './holders.ts';
 import type { HolderRule } from './holders.ts';
 import type { LogRecord } from './log.ts';
 import type { Output } from './output.ts';
@@ -88,7 +88,7 @@ export class Trimming {
       if (!this.#out.fitsTrimming) break;
       this.#dirty.delete(name);
       const log = this.#state.logs.get(name);
-      if (log !== undefined) this.#raiseFloor(log, rule);
+      if (log !== undefined) this.#raiseFloor(log, ruleOfLog(rule, name));
     }
     let oldest = this.#out.position;
     for (const { index } of this.#state.logs.values()) oldest = Math.min(oldest, index.oldest ?? oldest);

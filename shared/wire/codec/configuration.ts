@@ -103,7 +103,10 @@ function decodeWire(bytes: Uint8Array): WireConfiguration {
 }
 
 function encodeMembers(members: ClusterMembers): Uint8Array {
-  return members.number === 0 ? NOTHING : MemberList.encode(writeMembers(members)).finish();
+  // A restored cluster has placements before it has chosen a list.
+  return members.number === 0 && members.placements.length === 0
+    ? NOTHING
+    : MemberList.encode(writeMembers(members)).finish();
 }
 
 function decodeMembers(bytes: Uint8Array): ClusterMembers {

@@ -48,7 +48,7 @@ import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
-import { readMembers, readZone, writeMembers } from './members.ts';
+import { readMembers, readGroup, readZone, writeMembers } from './members.ts';
 import { PULSE, readPulse } from './pulse.ts';
 import type { Pulsed } from './pulse.ts';
 
@@ -67,6 +67,8 @@ export interface FollowHello {
   readonly roster?: Disks | undefined;
   /** Absent if the learner has no zone. */
   readonly zone?: string | undefined;
+  /** Absent for the default group. */
+  readonly group?: string | undefined;
 }
 
 export type FromLearner = LearnerToAcceptor | TipQuestion | Awaited;
@@ -96,6 +98,7 @@ export function encodeFollowHello(hello: FollowHello): Buffer {
     acceptor,
     roster: writeDisks(hello.roster),
     zone: hello.zone ?? '',
+    group: hello.group ?? '',
   };
   return asBuffer(FollowRequest.encode({ hello: wireHello, messages: [] }).finish());
 }
@@ -183,6 +186,7 @@ function readHello(hello: wire.FollowHello): FollowHello {
     acceptor: member(hello.acceptor, 'hello.acceptor'),
     roster: readDisks(hello.roster, 'hello.roster'),
     ...(hello.zone !== '' && { zone: readZone(hello.zone, 'hello.zone') }),
+    ...(hello.group !== '' && { group: readGroup(hello.group, 'hello.group') }),
   };
 }
 

@@ -1,12 +1,24 @@
 /** The list of members (R18) in messages and on an acceptor's disk. */
+import { isStoreLog } from '../../machine/stores.ts';
+import { GROUP_FORM, GROUP_NAME } from '../../membership/groups.ts';
+import type { Placement } from '../../membership/groups.ts';
 import { checkList, MEMBER_ROLES, MEMBERS_MAX, ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
 import type { ClusterMembers, ListedMember, MemberName } from '../../membership/member-list.ts';
 import type * as wire from '../gen/synod/v1/members.ts';
-import { member, need, readAddress, refuse, whole } from './fields.ts';
+import { logName, member, need, readAddress, refuse, whole } from './fields.ts';
 import { ROLES, writeRole } from './header.ts';
 
 export function writeMembers(list: ClusterMembers): wire.MemberList {
-  return { ...list, members: list.members.map(writeListedMember), removed: list.removed.map(writeMemberName) };
+  return {
+    ...list,
+    members: list.members.map(writeListedMember),
+    removed: list.removed.map(writeMemberName),
+    placements: list.placements.map(writePlacement),
+  };
+}
+
+export function writePlacement({ log, groups }: Placement): wire.Placement {
+  return { log, groups: [...groups] };
 }
 
 export function writeMemberName({ role, id }: MemberName): wire.MemberName {
@@ -14,18 +26,20 @@ export function writeMemberName({ role, id }: MemberName): wire.MemberName {
 }
 
 export function writeListedMember(listed: ListedMember): wire.ListedMember {
-  return { ...writeMemberName(listed), address: listed.address, zone: listed.zone, pinned: listed.isPinned };
+  const { address, zone, isPinned: pinned, group = '' } = listed;
+  return { ...writeMemberName(listed), address, zone, pinned, group };
 }
 
 /** Throws INVALID_ARGUMENT, as do all readers below. */
 export function readMembers(given: wire.MemberList | undefined, field = 'members'): ClusterMembers {
-  const { number, configuration, members, removed, leaderZone } = need(given, field);
+  const { number, configuration, members, removed, leaderZone, placements } = need(given, field);
   const list = {
     number: whole(number, `${field}.number`),
     configuration: whole(configuration, `${field}.configuration`),
     members: readListedMembers(members, `${field}.members`),
     removed: readMemberNames(removed, `${field}.removed`),
     leaderZone: readZone(leaderZone, `${field}.leader_zone`),
+    placements: readPlacements(placements, `${field}.placements`),
   };
   checkList(list);
   return list;
@@ -41,14 +55,28 @@ export function readMemberNames(names: readonly wire.MemberName[], field: string
 
 export function readListedMembers(members: readonly wire.ListedMember[], field: string): ListedMember[] {
   return readMemberNames(members, field).map((name, at) => {
-    const { address, zone, pinned } = members[at] as wire.ListedMember;
+    const { address, zone, pinned, group } = members[at] as wire.ListedMember;
     return {
       ...name,
       address: address === '' ? '' : readAddress(address, `${field}.address`),
       zone: readZone(zone, `${field}.zone`),
       isPinned: pinned,
+      ...(group !== '' && { group: readGroup(group, `${field}.group`) }),
     };
   });
+}
+
+export function readPlacements(placements: readonly wire.Placement[], field: string): Placement[] {
+  return placements.map(({ log, groups }) => {
+    if (!isStoreLog(logName(log))) refuse(`${field}.log is not the log of a store`);
+    if (groups.length < 1 || groups.length > 2 || groups[0] === groups[1])
+      refuse(`${field}.groups must name one group, or two for a move`);
+    return { log, groups: groups.map((group) => readGroup(group, `${field}.groups`)) };
+  });
+}
+
+export function readGroup(group: string, field: string): string {
+  return GROUP_NAME.test(group) ? group : refuse(`${field} must be ${GROUP_FORM}`);
 }
 
 /** An empty name stands for no zone. */

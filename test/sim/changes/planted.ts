@@ -17,6 +17,11 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
     replace: '[counted[rule.count - 1]]',
   },
   {
+    name: 'a learner drops a store before its new group holds it',
+    find: '(reports.get(learner) ?? -1) >= applied',
+    replace: '(reports.get(learner) ?? -1) >= Math.min(0, applied)',
+  },
+  {
     name: 'an acceptor votes on the next change whatever list of members it has',
     find: 'known !== decree.memberList || known < (present.memberList ?? 0)',
     replace: 'false as boolean',

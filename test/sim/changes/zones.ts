@@ -1,10 +1,10 @@
 /** Seeds with zones: members lie in zones, an operator prefers one for the leaders, and a whole zone is destroyed and built anew (R18). */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { findMember } from '../../../shared/membership/member-list.ts';
 import type { MemberName, MembersChange } from '../../../shared/membership/member-list.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { World } from '../node.ts';
 import type { Doing, Part, Setup } from '../plan.ts';
+import { AGAIN_MS, changeList } from './list.ts';
 
 /** The zone of each member of a role, in the order of their ids. */
 export type Zones = Readonly<Record<'acceptor' | 'proposer' | 'learner', readonly string[]>>;
@@ -26,7 +26,6 @@ const FAULTS_MS = 10_000;
 const KEPT: ReadonlySet<string> = new Set([
   ...['propose', 'decree', 'fast-propose', 'read', 'move', 'drain', 'weather', 'store', 'store-watch'],
 ]);
-const AGAIN_MS = 200;
 
 /** One seed in twelve. The first twenty are not among them. */
 export function hasZones(seed: number): boolean {
@@ -135,36 +134,9 @@ export class ZoneOperator {
     });
   }
 
-  /** Asks one acceptor at a time until the change is made. An earlier request that is still running would undo a later change, so it waits for each. */
   #change(change: MembersChange, then: () => void): void {
-    const world = this.#world;
-    const via = this.#prng.pick(world.acceptors);
-    const again = (): void => world.schedule.after(AGAIN_MS, () => this.#change(change, then));
-    const { own } = via;
-    if (own === undefined) return again();
-    let isAnswered = false;
-    const awaitCrash = (): void => {
-      if (isAnswered) return;
-      if (via.own === own) return world.schedule.after(AGAIN_MS, awaitCrash);
-      isAnswered = true;
-      again();
-    };
-    const answer = (why: string): void => {
-      if (isAnswered) return;
-      isAnswered = true;
-      if (why === '') return then();
-      if (this.unfinished !== undefined) this.unfinished = `the list of members is not changed: ${why}`;
-      again();
-    };
-    awaitCrash();
-    world.stir();
-    via.changeMembers(change).then(
-      ({ freed, lost, keptBecause }) => {
-        if (freed.length > 0) world.count('a restarted acceptor is freed');
-        if (lost.length > 0) world.say(via.name, lost.join('; '));
-        answer(keptBecause);
-      },
-      (error: unknown) => (error instanceof SynodError ? answer(messageOf(error)) : world.fail(error)),
-    );
+    changeList(this.#world, this.#prng, change, then, (why) => {
+      if (this.unfinished !== undefined) this.unfinished = why;
+    });
   }
 }

@@ -48,7 +48,8 @@ export class StoreClients {
   }
 
   do(part: Extract<Part, { readonly kind: 'store' | 'store-watch' }>): void {
-    const learner = this.#world.learners.find(({ id }) => id === part.learner) ?? this.#another();
+    const learner =
+      this.#world.learners.find(({ id, refusesStore }) => id === part.learner && !refusesStore) ?? this.#another();
     if (part.kind === 'store' && part.isOld === true) this.#proposeOld(part.call, learner);
     else if (part.kind === 'store') {
       this.#open++;
@@ -57,7 +58,7 @@ export class StoreClients {
   }
 
   #another(): SimLearner {
-    return this.#prng.pick(this.#world.learners);
+    return pickServer(this.#world, this.#prng);
   }
 
   #proposeOld(what: StoreCall, learner: SimLearner): void {
@@ -203,12 +204,12 @@ class StoreWatch {
 
   /** Goes on at another learner after a silence. */
   #listen(stream: number): void {
-    const { schedule, learners } = this.#world;
+    const { schedule } = this.#world;
     schedule.after(SILENCE_MS / 2, () => {
       if (stream !== this.#stream) return;
       if (schedule.now - this.#heardAt < SILENCE_MS) return this.#listen(stream);
       this.#world.count('watch: resumed');
-      this.#begin(this.#prng.pick(learners));
+      this.#begin(pickServer(this.#world, this.#prng));
     });
   }
 
@@ -217,8 +218,14 @@ class StoreWatch {
     const watch = { ...this.#part, from, next: this.next };
     this.#oracle.watched(learner, watch, heard);
     this.next = nextOf(watch, heard);
-    if (heard.kind === 'compacted') this.#begin(this.#prng.pick(this.#world.learners));
+    if (heard.kind === 'compacted') this.#begin(pickServer(this.#world, this.#prng));
   }
+}
+
+/** A client learns at once that the port of a learner in another group is closed. */
+function pickServer({ learners }: World, prng: Prng): SimLearner {
+  const open = learners.filter(({ refusesStore }) => !refusesStore);
+  return prng.pick(open.length > 0 ? open : learners);
 }
 
 /** Takes what the network brings, and gives it on in the order of its numbers. */

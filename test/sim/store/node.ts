@@ -67,6 +67,8 @@ export interface SimStorePorts {
 }
 
 export class SimStore {
+  /** Call it when the store leaves the learner's group. */
+  readonly stop: () => void;
   readonly #ports: SimStorePorts;
   readonly #handlers: Readonly<Record<string, unknown>>;
   /** The numbers by which the oracle knows changes. */
@@ -84,6 +86,7 @@ export class SimStore {
     const memory = memoryOf(2 ** 26, silentLog, clock);
     // Work takes no simulated time, so a slice ends after a few looks at the clock.
     let looks = 0;
+    let isStopped = false;
     const node = new StoreNode(STORE, id, {
       learner,
       replicated: learner.logs.of(STORE),
@@ -118,10 +121,15 @@ export class SimStore {
     this.#ports = ports;
     this.#handlers = { ...kvService(store).handlers, ...leaseService(store).handlers, ...watchService(store).handlers };
     onEvent(learner.replica, 'result', ({ log, slot, result }) => {
-      if (log === STORE) node.applied(slot, result as Outcome);
+      if (log === STORE && !isStopped) node.applied(slot, result as Outcome);
     });
     node.start();
-    new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
+    const stopCompacting = new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
+    this.stop = () => {
+      isStopped = true;
+      stopCompacting();
+      node.stop();
+    };
   }
 
   /** Rejects as the handler does. */

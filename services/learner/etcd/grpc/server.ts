@@ -19,7 +19,7 @@ import type { LearnerConfig } from '../../config.ts';
 import { gateway } from './gateway.ts';
 import { listedStores, unlessDeleted } from '../store-list.ts';
 import type { StoreStatus } from '../maintenance.ts';
-import { OwnMember } from '../own-member.ts';
+import { learnerNamed, OwnMember } from '../own-member.ts';
 import { pagesOf } from './pages.ts';
 import { numberOf, storeIdOf } from '../../../../shared/host/store-ids.ts';
 import { ServedStore } from '../served-store.ts';
@@ -64,6 +64,9 @@ export class StoreServer {
   #entry: StoreEntry;
   /** One for each address. */
   #servers: readonly RunningServer[] = [];
+  #pages: readonly RunningServer[] | undefined;
+  /** False for a store that is moving here, until it has caught up. */
+  #hasArrived: boolean;
   #url: string | undefined;
   #isPublishing = false;
   #isStopped = false;
@@ -71,11 +74,12 @@ export class StoreServer {
   #stopCompacting = (): void => undefined;
 
   constructor(config: LearnerConfig, ports: SharedPorts, entry: StoreEntry) {
-    const { host, node, others } = ports;
+    const { host, node } = ports;
     const log = storeLog(entry.number);
     this.#config = config;
     this.#ports = ports;
     this.#entry = entry;
+    this.#hasArrived = node.placement.owns(log);
     const storeNode = new StoreNode(log, config.id, {
       learner: node,
       replicated: entry.number === DEFAULT_STORE.number ? node.logs.of(log) : unlessDeleted(node, log),
@@ -87,7 +91,7 @@ export class StoreServer {
       soon: (callback) => {
         setImmediate(callback);
       },
-      others,
+      others: () => this.#otherHolders(),
       recent: host.tracer.recent,
       hasVirtualTime: ports.virtualTime !== undefined,
     });
@@ -143,7 +147,12 @@ export class StoreServer {
     const { host } = this.#ports;
     const store = this.#store;
     if (this.#isStopped) throw new SynodError('CANCELLED', 'the learner is stopping');
-    const serving = storeServing(store, this.#status, (members) => this.#own.withSelf(members, this.url));
+    const serving = storeServing(store, this.#status, (members) =>
+      this.#own.withSelf(
+        members.filter((member) => this.#isHolder(member)),
+        this.url,
+      ),
+    );
     const servers = await this.#listen(listen, { ...serving, setting: '--etcd-listen' });
     this.#servers = servers;
     this.#url = this.urlAt(listen.map((at, index) => ({ ...at, port: servers[index]?.port ?? 0 })));
@@ -151,18 +160,39 @@ export class StoreServer {
     host.log.info({ etcd, store: this.#entry.name }, 'the learner serves clients of etcd');
   }
 
-  /** Serves only the pages for monitors, until the learner stops. Throws SynodError when it cannot listen. */
-  async servePages(listen: readonly ListenUrl[]): Promise<void> {
-    await this.#listen(listen, { services: [], setting: '--etcd-metrics-listen' });
+  /** The default store has further addresses with only the pages for monitors. Throws SynodError when it cannot listen. */
+  async servePages(): Promise<void> {
+    const listen = this.#entry.number === DEFAULT_STORE.number ? this.#config['etcd.metrics.listen'] : undefined;
+    this.#pages ??= await this.#listen(listen ?? [], { services: [], setting: '--etcd-metrics-listen' });
+  }
+
+  /** The other learners of the store's group that answer. */
+  #otherHolders(): number[] {
+    const { node, others } = this.#ports;
+    return others().filter((learner) => node.placement.isOwnedBy(learner, this.node.log));
+  }
+
+  /** The learners of a store's former groups stay among its members, and clients are not told of them. */
+  #isHolder({ name }: { readonly name: string }): boolean {
+    const learner = learnerNamed(name);
+    return (
+      learner === undefined ||
+      learner === this.#config.id ||
+      this.#ports.node.placement.isFollowedBy(learner, this.node.log)
+    );
   }
 
   get #status(): StoreStatus {
-    const { node, others } = this.#ports;
+    const { node } = this.#ports;
     return {
       defragment: () => node.defragmenter.defragment(this.node.log),
       applied: () => node.replica.progress(this.node.log)?.next ?? 0,
-      leader: () => this.#own.leaderAmong([this.#config.id, ...others()]),
-      answering: () => this.#own.idsOf([this.#config.id, ...others()]),
+      leader: () => this.#own.leaderAmong([this.#config.id, ...this.#otherHolders()]),
+      answering: () =>
+        this.#own.idsOf([
+          this.#config.id,
+          ...this.#ports.others().filter((id) => node.placement.isFollowedBy(id, this.node.log)),
+        ]),
     };
   }
 
@@ -205,7 +235,7 @@ export class StoreServer {
 
   /** Ends the store at this learner while the learner goes on. */
   async end(): Promise<void> {
-    await this.#close(this.#servers);
+    await this.#close([...this.#servers, ...(this.#pages ?? [])]);
     this.stop();
   }
 
@@ -232,9 +262,10 @@ export class StoreServer {
     }
   }
 
-  /** Nobody may see a revision that a deleted store had. */
+  /** Nobody may see a revision that a deleted store had. And a client must not be sent to a learner that is still copying the store. */
   get hasBegun(): boolean {
     const { from } = this.#entry;
+    if (!this.#hasArrived) return false;
     // Revisions never fall, so what is known here is enough. The default store is served also where it cannot be read,
     // and says why.
     return from === DEFAULT_STORE.from || (this.node.known?.head.revision ?? 0) >= from;
@@ -243,6 +274,7 @@ export class StoreServer {
   /** Raises the revision to the first one of this store. Throws SynodError when the cluster does not decide. */
   async begin(): Promise<void> {
     await this.node.ready();
+    this.#hasArrived = true;
     if (!this.hasBegun) await this.node.submit({ request: { $case: 'begin', value: BigInt(this.#entry.from) } });
   }
 

@@ -1,6 +1,6 @@
 /**
- * The stores that this learner serves: the one that every cluster has, and those that people created
- * (`shared/machine/stores.ts`), each at a port of its own.
+ * The stores that this learner serves: those of its group, among the one that every cluster has and those that people
+ * created (`shared/machine/stores.ts`). Each has a port of its own.
  */
 import type { Outcome } from '../../../../shared/kv/apply.ts';
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
@@ -25,6 +25,7 @@ import { StoreServer } from './server.ts';
 import type { SharedPorts, StorePorts } from './server.ts';
 
 const PORT_MAX = 65_535;
+const DEFAULT_LOG = storeLog(DEFAULT_STORE.number);
 
 /** The addresses of the default store. */
 type Listen = readonly ListenUrl[];
@@ -32,7 +33,6 @@ type Listen = readonly ListenUrl[];
 export class Stores {
   readonly #config: LearnerConfig;
   readonly #ports: SharedPorts;
-  readonly #default: StoreServer;
   /** By log. */
   readonly #servers = new Map<string, StoreServer>();
   /** Stores that cannot be served here, by log, and why. */
@@ -48,7 +48,8 @@ export class Stores {
   #isUpdating = false;
   #isEnding = false;
   #isStopped = false;
-  #unlisten = (): void => undefined;
+  /** Undefined until the start is complete. */
+  #unlisten: (() => void) | undefined;
 
   constructor(config: LearnerConfig, ports: StorePorts) {
     this.#config = config;
@@ -61,8 +62,6 @@ export class Stores {
       isBehindOthers: (log) => this.#isBehindOthers(log),
       renewing: ports.virtualTime?.renewing,
     };
-    this.#default = new StoreServer(config, this.#ports, DEFAULT_STORE);
-    this.#servers.set(this.#default.node.log, this.#default);
     ports.node.replica.listen((event) => {
       if (event.kind === 'result') this.#servers.get(event.log)?.node.applied(event.slot, event.result as Outcome);
     });
@@ -70,17 +69,21 @@ export class Stores {
 
   /** Where clients reach the default store at this learner; undefined if it serves none. */
   get url(): string | undefined {
-    return this.#default.url;
+    return this.#servers.get(DEFAULT_LOG)?.url;
+  }
+
+  get isServing(): boolean {
+    return this.#config['etcd.listen'] !== undefined;
   }
 
   get places(): StoreAddress[] {
-    if (this.#config['etcd.listen'] === undefined) return [];
     return [...this.#servers].map(([log, { entry, node, url = '' }]) => ({
       number: entry.number,
       name: entry.name,
       bytes: node.known?.live.events.bytes,
       url,
       failure: this.#failed.get(log) ?? '',
+      copiedBytes: this.#ports.node.followed.find(log)?.copiedBytes ?? 0,
       isFull: node.known?.members.isFull === true,
     }));
   }
@@ -104,10 +107,10 @@ export class Stores {
    */
   async start(listen: Listen | undefined): Promise<void> {
     const { host, node } = this.#ports;
-    if (listen !== undefined) {
-      this.#default.start();
-      await this.#default.servePages(this.#config['etcd.metrics.listen'] ?? []);
-      await this.#default.serve(listen).catch((error: unknown) => {
+    if (listen !== undefined && node.placement.owns(DEFAULT_LOG)) {
+      const server = this.#add(DEFAULT_STORE);
+      await server.servePages();
+      await server.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
         // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later,
         // so a supervisor should start the learner again.
@@ -132,6 +135,12 @@ export class Stores {
     });
   }
 
+  /** A new list of members may place stores in other groups. */
+  onMembers(): void {
+    this.#seen = -1;
+    if (this.#unlisten !== undefined) void this.#update(this.#config['etcd.listen']);
+  }
+
   /** Resolves once this learner has every store that a quorum knows of. Rejects if it reaches none. */
   async catchUp(): Promise<void> {
     const { node, host } = this.#ports;
@@ -149,7 +158,7 @@ export class Stores {
 
   stop(): void {
     this.#isStopped = true;
-    this.#unlisten();
+    this.#unlisten?.();
     for (const server of this.#servers.values()) server.stop();
   }
 
@@ -158,7 +167,8 @@ export class Stores {
    * is known yet.
    */
   async #update(listen: Listen | undefined, mayPropose = true): Promise<void> {
-    const { replica, followed } = this.#ports.node;
+    const { replica, followed, placement } = this.#ports.node;
+    const members = replica.known.members();
     const slots = replica.progress(STORES_LOG)?.next ?? 0;
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
     this.#isUpdating = true;
@@ -171,7 +181,7 @@ export class Stores {
         : { stores: [...this.#servers.values()].map(({ entry }) => entry), last: 0 };
       const wanted = new Map([DEFAULT_STORE, ...list.stores].map((entry) => [storeLog(entry.number), entry]));
       const ends = [...this.#servers].map(async ([log, server]) => {
-        if (wanted.has(log)) return;
+        if (wanted.has(log) && placement.follows(log)) return;
         this.#servers.delete(log);
         this.#failed.delete(log);
         await server.end();
@@ -180,12 +190,13 @@ export class Stores {
       let isDone = isKnown;
       if (listen !== undefined)
         for (const [log, entry] of wanted) {
+          if (!placement.follows(log)) continue;
           const server = this.#servers.get(log) ?? this.#add(entry);
           server.limit(entry);
           if (!server.isServed) isDone = (await this.#serve(server, entry, listen, wanted)) && isDone;
         }
       isDone = mayPropose && this.#endDeleted(wanted, list.last) && isDone;
-      this.#seen = isDone ? slots : -1;
+      this.#seen = isDone && members === replica.known.members() ? slots : -1;
     } catch (error) {
       // The log that says which stores there are has just stopped.
       if (!(error instanceof SynodError)) throw error;
@@ -231,6 +242,7 @@ export class Stores {
         void this.#begin(server, listen);
         return false;
       }
+      await server.servePages();
       await server.serve(own);
       this.#failed.delete(server.node.log);
       return true;

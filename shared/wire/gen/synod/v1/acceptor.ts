@@ -367,6 +367,8 @@ export interface FollowHello {
   roster: RosterMember[];
   /** The learner's setting `zone`. Empty: none. */
   zone: string;
+  /** The learner's setting `group`. Empty: the group `default`. */
+  group: string;
 }
 
 export interface FollowRequest {
@@ -2281,6 +2283,7 @@ function createBaseFollowHello(): FollowHello {
     acceptor: 0,
     roster: [],
     zone: "",
+    group: "",
   };
 }
 
@@ -2306,6 +2309,9 @@ export const FollowHello: MessageFns<FollowHello> = {
     }
     if (message.zone !== "") {
       writer.uint32(66).string(message.zone);
+    }
+    if (message.group !== "") {
+      writer.uint32(74).string(message.group);
     }
     return writer;
   },
@@ -2377,6 +2383,14 @@ export const FollowHello: MessageFns<FollowHello> = {
             }
 
             message.zone = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.group = reader.string();
             continue;
           }
         }

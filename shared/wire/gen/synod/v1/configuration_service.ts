@@ -10,7 +10,7 @@ import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-j
 import { Promised, RecordedLearner } from "./acceptor.ts";
 import { Ballot, Header } from "./common.ts";
 import { Configuration } from "./configuration.ts";
-import { ListedMember, MemberList, MemberName, Needed } from "./members.ts";
+import { ListedMember, MemberList, MemberName, Needed, Placement } from "./members.ts";
 
 export const protobufPackage = "synod.v1";
 
@@ -129,6 +129,11 @@ export interface ChangeMembersRequest {
     | undefined;
   /** What the learners that stay must hold. Otherwise the call fails with FAILED_PRECONDITION. */
   needed: Needed;
+  /**
+   * Each takes the place of the placement of its log. The learners of a group that is no longer named stop serving the store at once,
+   * and keep its data until the first group has all of it.
+   */
+  place: Placement[];
 }
 
 export interface ChangeMembersResponse {
@@ -1018,7 +1023,7 @@ export const ChangeResponse: MessageFns<ChangeResponse> = {
 };
 
 function createBaseChangeMembersRequest(): ChangeMembersRequest {
-  return { header: undefined, add: [], remove: [], leaderZone: undefined, needed: 0 };
+  return { header: undefined, add: [], remove: [], leaderZone: undefined, needed: 0, place: [] };
 }
 
 export const ChangeMembersRequest: MessageFns<ChangeMembersRequest> = {
@@ -1037,6 +1042,9 @@ export const ChangeMembersRequest: MessageFns<ChangeMembersRequest> = {
     }
     if (message.needed !== 0) {
       writer.uint32(40).int32(message.needed);
+    }
+    for (const v of message.place) {
+      Placement.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -1092,6 +1100,14 @@ export const ChangeMembersRequest: MessageFns<ChangeMembersRequest> = {
             }
 
             message.needed = reader.int32() as any;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.place.push(Placement.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2039,7 +2055,7 @@ export const ConfigurationServiceService = {
     responseSerialize: (value: ChangeResponse): Buffer => Buffer.from(ChangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeResponse => ChangeResponse.decode(value),
   },
-  /** Has a list with other proposers or learners chosen, or with another zone for leaders. It may be sent again. */
+  /** Has a list with other proposers or learners chosen, another zone for leaders, or stores in other groups. It may be sent again. */
   changeMembers: {
     path: "/synod.v1.ConfigurationService/ChangeMembers" as const,
     requestStream: false as const,
@@ -2099,7 +2115,7 @@ export interface ConfigurationServiceServer extends UntypedServiceImplementation
   plan: handleUnaryCall<PlanRequest, PlanResponse>;
   /** Has a planned configuration chosen. The acceptors do the rest by themselves. It may be sent again. */
   change: handleUnaryCall<ChangeRequest, ChangeResponse>;
-  /** Has a list with other proposers or learners chosen, or with another zone for leaders. It may be sent again. */
+  /** Has a list with other proposers or learners chosen, another zone for leaders, or stores in other groups. It may be sent again. */
   changeMembers: handleUnaryCall<ChangeMembersRequest, ChangeMembersResponse>;
   /** Acceptors tell one another where they stand, and of newer configurations and lists. */
   exchange: handleUnaryCall<ExchangeRequest, ExchangeResponse>;

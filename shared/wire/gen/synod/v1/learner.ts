@@ -97,6 +97,8 @@ export interface Learned {
   first: number;
   /** The learner whose state this is a copy of, until other learners have confirmed it; otherwise 0 (R11). */
   source: number;
+  /** For a store: the number of the list of members that places it in this learner's group. 0: the learner's list does not (R19). */
+  placedBy: number;
 }
 
 export interface CatchUpHeader {
@@ -568,7 +570,7 @@ export const Digest: MessageFns<Digest> = {
 };
 
 function createBaseLearned(): Learned {
-  return { log: "", watermark: 0, held: 0, first: 0, source: 0 };
+  return { log: "", watermark: 0, held: 0, first: 0, source: 0, placedBy: 0 };
 }
 
 export const Learned: MessageFns<Learned> = {
@@ -587,6 +589,9 @@ export const Learned: MessageFns<Learned> = {
     }
     if (message.source !== 0) {
       writer.uint32(40).uint32(message.source);
+    }
+    if (message.placedBy !== 0) {
+      writer.uint32(48).uint64(message.placedBy);
     }
     return writer;
   },
@@ -642,6 +647,14 @@ export const Learned: MessageFns<Learned> = {
             }
 
             message.source = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.placedBy = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -26,6 +26,7 @@ import {
   LearnerLog,
   StoppedLog,
 } from "./learner.ts";
+import { MemberList } from "./members.ts";
 
 export const protobufPackage = "synod.v1";
 
@@ -191,6 +192,14 @@ export interface LearnerServiceStatusResponse {
     | undefined;
   /** The proposers that it knows, and whether it is connected to them. Nothing is due on these links, so they have no times. */
   proposers: Link[];
+  /** Its group. `stores` has only the stores that are placed there, or move there. */
+  group: string;
+  /** The newest list of members that it knows, with the placements of all stores. Absent: it has none yet. */
+  members?:
+    | MemberList
+    | undefined;
+  /** Whether it has the setting `etcd.listen`. */
+  servesStores: boolean;
   /** `synod backup` or an operator has recorded that the cluster is meant to have a backup. */
   backupExpected: boolean;
 }
@@ -215,7 +224,11 @@ export interface StoreAddress {
   isFull: boolean;
   name: string;
   /** The bytes of its keys and values, with their history. Absent while this learner has not loaded the store. */
-  bytes?: number | undefined;
+  bytes?:
+    | number
+    | undefined;
+  /** The bytes that a running copy from another learner has brought so far. */
+  copiedBytes: number;
 }
 
 export interface RememberedAcceptor {
@@ -1250,6 +1263,9 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     unappliedLogs: 0,
     backup: undefined,
     proposers: [],
+    group: "",
+    members: undefined,
+    servesStores: false,
     backupExpected: false,
   };
 }
@@ -1321,6 +1337,15 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     for (const v of message.proposers) {
       Link.encode(v!, writer.uint32(186).fork()).join();
+    }
+    if (message.group !== "") {
+      writer.uint32(194).string(message.group);
+    }
+    if (message.members !== undefined) {
+      MemberList.encode(message.members, writer.uint32(202).fork()).join();
+    }
+    if (message.servesStores !== false) {
+      writer.uint32(208).bool(message.servesStores);
     }
     if (message.backupExpected !== false) {
       writer.uint32(240).bool(message.backupExpected);
@@ -1517,6 +1542,30 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             message.proposers.push(Link.decode(reader, reader.uint32()));
             continue;
           }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.group = reader.string();
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.members = MemberList.decode(reader, reader.uint32());
+            continue;
+          }
+          case 26: {
+            if (tag !== 208) {
+              break;
+            }
+
+            message.servesStores = reader.bool();
+            continue;
+          }
           case 30: {
             if (tag !== 240) {
               break;
@@ -1631,7 +1680,7 @@ export const ReportBackupResponse: MessageFns<ReportBackupResponse> = {
 };
 
 function createBaseStoreAddress(): StoreAddress {
-  return { number: 0, url: "", failure: "", isFull: false, name: "", bytes: undefined };
+  return { number: 0, url: "", failure: "", isFull: false, name: "", bytes: undefined, copiedBytes: 0 };
 }
 
 export const StoreAddress: MessageFns<StoreAddress> = {
@@ -1653,6 +1702,9 @@ export const StoreAddress: MessageFns<StoreAddress> = {
     }
     if (message.bytes !== undefined) {
       writer.uint32(48).uint64(message.bytes);
+    }
+    if (message.copiedBytes !== 0) {
+      writer.uint32(56).uint64(message.copiedBytes);
     }
     return writer;
   },
@@ -1716,6 +1768,14 @@ export const StoreAddress: MessageFns<StoreAddress> = {
             }
 
             message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.copiedBytes = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -42,6 +42,16 @@ export interface MemberList {
   removed: MemberName[];
   /** Proposers in this zone lead while one of them can. Empty: no zone is preferred. */
   leaderZone: string;
+  /** The stores that are not simply in the group `default`. */
+  placements: Placement[];
+}
+
+/** The learners that hold a store (R19). */
+export interface Placement {
+  /** The log of the store. */
+  log: string;
+  /** Its group; during a move, also the group that it moves to. */
+  groups: string[];
 }
 
 export interface MemberName {
@@ -58,6 +68,8 @@ export interface ListedMember {
   zone: string;
   /** An operator has added it. Otherwise a process prefers the address that its own settings give. */
   pinned: boolean;
+  /** The group of a learner. Empty: the group `default`. */
+  group: string;
 }
 
 /** Whether the cluster would go on, with all its data, if a zone were lost now. */
@@ -68,7 +80,7 @@ export interface ZoneStatus {
 }
 
 function createBaseMemberList(): MemberList {
-  return { number: 0, configuration: 0, members: [], removed: [], leaderZone: "" };
+  return { number: 0, configuration: 0, members: [], removed: [], leaderZone: "", placements: [] };
 }
 
 export const MemberList: MessageFns<MemberList> = {
@@ -87,6 +99,9 @@ export const MemberList: MessageFns<MemberList> = {
     }
     if (message.leaderZone !== "") {
       writer.uint32(42).string(message.leaderZone);
+    }
+    for (const v of message.placements) {
+      Placement.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -142,6 +157,71 @@ export const MemberList: MessageFns<MemberList> = {
             }
 
             message.leaderZone = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.placements.push(Placement.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePlacement(): Placement {
+  return { log: "", groups: [] };
+}
+
+export const Placement: MessageFns<Placement> = {
+  encode(message: Placement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.log !== "") {
+      writer.uint32(10).string(message.log);
+    }
+    for (const v of message.groups) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Placement {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlacement();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.log = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.groups.push(reader.string());
             continue;
           }
         }
@@ -215,7 +295,7 @@ export const MemberName: MessageFns<MemberName> = {
 };
 
 function createBaseListedMember(): ListedMember {
-  return { role: 0, id: 0, address: "", zone: "", pinned: false };
+  return { role: 0, id: 0, address: "", zone: "", pinned: false, group: "" };
 }
 
 export const ListedMember: MessageFns<ListedMember> = {
@@ -234,6 +314,9 @@ export const ListedMember: MessageFns<ListedMember> = {
     }
     if (message.pinned !== false) {
       writer.uint32(40).bool(message.pinned);
+    }
+    if (message.group !== "") {
+      writer.uint32(50).string(message.group);
     }
     return writer;
   },
@@ -289,6 +372,14 @@ export const ListedMember: MessageFns<ListedMember> = {
             }
 
             message.pinned = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.group = reader.string();
             continue;
           }
         }

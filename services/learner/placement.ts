@@ -1,0 +1,119 @@
+/**
+ * Which stores this learner holds (R19). When a store leaves its group, the learner stops following it at once. It keeps the data, and
+ * gives copies of it, until every learner of the store's new group has all of it on disk. So no change of a placement can lose a value.
+ */
+import type { Log } from '../../shared/base/log.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { follows, groupsOf, owns } from '../../shared/membership/groups.ts';
+import { groupOfLearner, learnersIn } from '../../shared/membership/member-list.ts';
+import type { ClusterMembers } from '../../shared/membership/member-list.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
+import type { Learner } from '../../shared/paxos/learner.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
+import type { Learned } from '../../shared/wire/gen/synod/v1/learner.ts';
+import type { Agreement } from './compare/agreement.ts';
+
+interface Node {
+  readonly id: number;
+  readonly replica: Replica;
+  readonly machine: Learner;
+  readonly agreement: Agreement;
+  readonly comparison: { changed(log: string): void };
+  /** Removes a log from this learner only. */
+  dropStore(log: string): void;
+}
+
+export class Placement {
+  readonly group: string;
+  readonly #node: Node;
+  readonly #log: Log;
+  /** The stores that have left this group and are still here, each with what its new holders have reported since, by learner. */
+  readonly #leaving = new Map<string, Map<number, number>>();
+
+  constructor(node: Node, group: string, log: Log) {
+    this.#node = node;
+    this.group = group;
+    this.#log = log;
+  }
+
+  get #list(): ClusterMembers | undefined {
+    return this.#node.replica.known.members();
+  }
+
+  /** The logs of the stores that have left this group, and are still here. */
+  get leaving(): Iterable<string> {
+    return this.#leaving.keys();
+  }
+
+  /** Whether this learner learns the log. */
+  follows(log: string): boolean {
+    return follows(this.#list, this.group, log);
+  }
+
+  /** The same, but false for a store that is still moving here. What such a store lacks is no fault of this learner. */
+  owns(log: string): boolean {
+    return owns(this.#list, this.group, log);
+  }
+
+  /** Throws UNAVAILABLE, so that the caller asks another learner, unless this one learns the log. */
+  requireFollowed(log: string): void {
+    if (this.follows(log)) return;
+    const groups = groupsOf(this.#list, log).join(' and ');
+    const text = `log "${log}" is held by the learners of group ${groups}, and this one is in group ${this.group}`;
+    throw new SynodError('UNAVAILABLE', text);
+  }
+
+  /** Whether another learner learns the log. */
+  isFollowedBy(learner: number, log: string): boolean {
+    return this.#list === undefined || follows(this.#list, groupOfLearner(this.#list, learner), log);
+  }
+
+  isOwnedBy(learner: number, log: string): boolean {
+    return this.#list === undefined || owns(this.#list, groupOfLearner(this.#list, learner), log);
+  }
+
+  /** Whether the digests of another learner count for this log. Those of a store are compared within each group (R11). */
+  isPeer(learner: number, log: string): boolean {
+    return !isStoreLog(log) || this.#list === undefined || groupOfLearner(this.#list, learner) === this.group;
+  }
+
+  /** The value for `Learned.placedBy`. */
+  placedBy(log: string): number {
+    return isStoreLog(log) && this.owns(log) ? (this.#list?.number ?? 0) : 0;
+  }
+
+  /** Call it at the start, and for each new list of members. Reports from before do not count: their senders may have dropped the store since. */
+  onMembers(): void {
+    const { id, agreement } = this.#node;
+    const peers = this.#list && learnersIn(this.#list, this.group);
+    agreement.groupSize = peers && new Set([id, ...peers]).size;
+    this.#leaving.clear();
+  }
+
+  /** A report counts only under the same list. Otherwise two groups could each drop a store on the word of the other, if it moves back. */
+  onReport(learner: number, { log, held, placedBy }: Learned): void {
+    if (placedBy === this.#list?.number) this.#leaving.get(log)?.set(learner, held);
+  }
+
+  /** Call it about once a second. */
+  tick(): void {
+    const { replica, machine } = this.#node;
+    for (const { log } of [...replica.logsWithRows(), ...machine.unsettled()])
+      if (!this.follows(log)) this.#leaving.getOrInsert(log, new Map());
+    for (const [log, reports] of this.#leaving) {
+      if (!this.#isHeldElsewhere(log, reports)) {
+        this.#node.comparison.changed(log);
+        continue;
+      }
+      this.#leaving.delete(log);
+      this.#node.dropStore(log);
+      this.#log.info({ log }, 'a store of another group is removed from this learner');
+    }
+  }
+
+  #isHeldElsewhere(log: string, reports: ReadonlyMap<number, number>): boolean {
+    const holders = this.#list === undefined ? [] : learnersIn(this.#list, groupsOf(this.#list, log)[0] as string);
+    const applied = this.#node.replica.progress(log)?.next ?? 0;
+    return holders.length > 0 && holders.every((learner) => (reports.get(learner) ?? -1) >= applied);
+  }
+}

@@ -1,0 +1,46 @@
+/** An operator's change of the list of members. */
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import type { ClusterMembers, MembersChange } from '../../../shared/membership/member-list.ts';
+import type { Prng } from '../../support/prng.ts';
+import type { World } from '../node.ts';
+
+/** How long an operator waits before the next try or look. Milliseconds. */
+export const AGAIN_MS = 200;
+
+/** Asks one acceptor at a time until the change is made. An earlier request that is still running would undo a later change, so it waits for each. */
+export function changeList(
+  world: World,
+  prng: Prng,
+  change: MembersChange,
+  then: (list: ClusterMembers) => void,
+  onRefused: (why: string) => void,
+): void {
+  const via = prng.pick(world.acceptors);
+  const again = (): void => world.schedule.after(AGAIN_MS, () => changeList(world, prng, change, then, onRefused));
+  const { own } = via;
+  if (own === undefined) return again();
+  let isAnswered = false;
+  const awaitCrash = (): void => {
+    if (isAnswered) return;
+    if (via.own === own) return world.schedule.after(AGAIN_MS, awaitCrash);
+    isAnswered = true;
+    again();
+  };
+  const answer = (outcome: ClusterMembers | string): void => {
+    if (isAnswered) return;
+    isAnswered = true;
+    if (typeof outcome !== 'string') return then(outcome);
+    onRefused(`the list of members is not changed: ${outcome}`);
+    again();
+  };
+  awaitCrash();
+  world.stir();
+  via.changeMembers(change).then(
+    ({ members, freed, lost, keptBecause }) => {
+      if (freed.length > 0) world.count('a restarted acceptor is freed');
+      if (lost.length > 0) world.say(via.name, lost.join('; '));
+      answer(keptBecause === '' ? members : keptBecause);
+    },
+    (error: unknown) => (error instanceof SynodError ? answer(messageOf(error)) : world.fail(error)),
+  );
+}
