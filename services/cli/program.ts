@@ -27,6 +27,8 @@ import { logs, status } from './commands/status.ts';
 import type { StatusOptions } from './commands/status.ts';
 import { createStore, deleteStore, listStores, setStore } from './commands/store.ts';
 import type { StoreOptions } from './commands/store.ts';
+import { moveStore } from './commands/store-move.ts';
+import type { MoveOptions as StoreMoveOptions } from './commands/store-move.ts';
 import { top } from './commands/top.ts';
 import type { TopOptions } from './commands/top.ts';
 import { trace } from './commands/trace.ts';
@@ -149,6 +151,7 @@ type Options = ProposeOptions &
   CounterOptions &
   RetentionOptions &
   StoreOptions &
+  StoreMoveOptions &
   ChangeOptions &
   FaultOptions & { readonly force?: boolean };
 type Action = (args: string[], options: Options, context: Context) => Promise<number>;
@@ -303,13 +306,18 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     clusterOptions(command)
       .option('--quota <size>', 'the size of its keys and values, above which it takes no more')
       .option('--keep-time <time>', 'how long its earlier revisions can be read, such as 1h')
-      .option('--keep-revisions <n>', 'the same by their number');
+      .option('--keep-revisions <n>', 'the same by their number')
+      .option('--rate <n>', 'the most writes a second at each learner; further ones get too many requests')
+      .option('--ca <file>', "the store's own authority: only its certificates and operators are let in");
   limits(
     add(store, 'create <name>', 'Create an empty store; prints where its clients connect.', [
       'synodctl store create orders',
       'synodctl store create tests --quota 64MiB --keep-revisions 1000',
+      'synodctl store create shop --group large --owner ann',
     ]),
   )
+    .option('--group <name>', 'the group of learners that holds it (default: default)')
+    .option('--owner <name>', 'turn login on, with the certificate of this name as root')
     .option(
       '--port-offset <n>',
       'take the port of a deleted store, n above that of the default one (default: a port that no store had)',
@@ -324,7 +332,19 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     ),
   ).action(cluster(([name = ''], options, context) => setStore(name, options, context)));
   clusterOptions(
-    add(store, 'list', 'List the stores, and where their clients connect.', ['synodctl store list']),
+    add(
+      store,
+      'move <name> <group>',
+      'Copy a store to another group of learners while it serves. Naming its own group calls a move off.',
+      ['synodctl store move orders large', 'synodctl store move orders large --finish'],
+    ),
+  )
+    .option('--finish', 'then take the old group away: it stops serving the store, and drops its data')
+    .action(cluster(([name = '', group = ''], options, context) => moveStore(name, group, options, context)));
+  clusterOptions(
+    add(store, 'list', 'List the stores: where their clients connect, their groups, sizes and rates.', [
+      'synodctl store list',
+    ]),
   ).action(cluster((_args, _options, context) => listStores(context)));
   clusterOptions(
     add(store, 'delete <name>', 'Delete a store with all its keys, for good.', ['synodctl store delete tests']),

@@ -40,6 +40,8 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly portBase?: number | 'free';
   /** Arguments added to those of a role. A flag among them takes the place of the one that the role would get. */
   readonly roleArguments?: Partial<Readonly<Record<Role, readonly string[]>>>;
+  /** The group of each learner, in the order of their ids. Those beyond the list are in the default group. */
+  readonly groups?: readonly string[] | undefined;
   /** Acceptors get no `--learners`, and so count every learner. For tests. Default false. */
   readonly believesLearners?: boolean;
   /** Allow injected faults at every role (`synodctl fault`). Default false. */
@@ -348,6 +350,7 @@ class Supervisor implements Cluster {
     const settings = {
       ...this.#launcher.settingsOf(member),
       'tls.id': this.#site.idForm,
+      ...(member.role === 'learner' && { group: this.#options.groups?.[member.id - 1] }),
       ...(member.role === 'acceptor' && { 'replace.after': replaceAfter }),
       ...(member.role === 'acceptor' && believesLearners && { learners: undefined }),
     };

@@ -10,7 +10,7 @@ import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { recommendedLearners } from '../../shared/paxos/quorum/losses.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import { duration, durationText, integer, optional, text, yesNo } from '../../shared/process/config/values.ts';
+import { duration, durationText, integer, optional, setting, text, yesNo } from '../../shared/process/config/values.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
 import { standardError, standardOutput } from '../../shared/process/telemetry/output.ts';
 import { Endpoints } from '../../shared/ops/endpoints.ts';
@@ -19,6 +19,7 @@ import { shellText } from '../../shared/ops/text.ts';
 import { table } from '../../shared/ops/table.ts';
 import { KEEP_FOLDERS, lineOf } from '../../shared/ops/diagnosis/render.ts';
 import { missingValues } from '../../shared/ops/diagnosis/verdict.ts';
+import { GROUP_FORM, GROUP_NAME } from '../../shared/membership/groups.ts';
 import { isReady } from '../../shared/ops/member.ts';
 import { exportLine, withoutTlsLines } from './certificates.ts';
 import { startCluster } from './cluster.ts';
@@ -101,6 +102,16 @@ const startFlags = z
         min: 1,
         max: LEARNERS_MAX,
       }),
+    ),
+    groups: optional(
+      setting(
+        'NAME,…',
+        { describe: 'the group of each learner, such as default,default,large,large; see docs/run/tenants.md' },
+        (given) => {
+          const value = given.split(',').map((name) => name.trim());
+          return value.every((name) => GROUP_NAME.test(name)) ? { value } : { must: `must be names of ${GROUP_FORM}` };
+        },
+      ),
     ),
     data: text({ describe: 'the folder for all data', default: 'data', form: 'DIR' }),
     faults: yesNo({ describe: 'allow faults between members, see synodctl fault --help', default: 'false' }),

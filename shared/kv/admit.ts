@@ -40,6 +40,7 @@ export function admit({ members }: StoreState, change: Change, access: Access): 
     case 'login':
     case 'noSpace':
     case 'begin':
+    case 'own':
     case 'skipRevisions':
     case 'install':
     case 'publish':

@@ -189,6 +189,8 @@ function manage(store: StoreState, change: Change): void {
       return members.nameLeader(change.value);
     case 'authEnable':
       return users.enable();
+    case 'own':
+      return users.enableFor(change.value);
     case 'authDisable':
       return users.disable();
     case 'userAdd':

@@ -24,6 +24,8 @@ const STOP = { break: true };
 export class KeyIndex {
   /** An estimate of the memory that the index takes. */
   bytes = 0;
+  /** The number of keys that exist, so without the deleted ones. */
+  keyCount = 0;
   readonly #tree = new BTree<string, number>(undefined, compareKeys, 64);
   /** Three views of the same cells. */
   #floats = new Float64Array(16 * CELLS);
@@ -60,6 +62,7 @@ export class KeyIndex {
 
   write(entry: number, state: KeyState): void {
     const at = entry * CELLS;
+    this.keyCount += Number(state.version !== 0) - Number(!this.isDeleted(entry));
     this.#floats[at + REVISION] = state.revision;
     this.#floats[at + CREATE] = state.create;
     this.#floats[at + VERSION] = state.version;
@@ -98,6 +101,7 @@ export class KeyIndex {
     const entry = this.#tree.get(key);
     if (entry === undefined) return;
     this.#tree.delete(key);
+    if (!this.isDeleted(entry)) this.keyCount--;
     this.#keys[entry] = undefined;
     this.bytes -= key.length + INDEX_BYTES_PER_KEY;
     this.#floats[entry * CELLS + REVISION] = this.#free;

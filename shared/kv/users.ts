@@ -95,6 +95,18 @@ export class Users {
     this.#saveLogin();
   }
 
+  /** Switches login on, with this user as a second root. Users that have to be added get no password, so only a certificate names them. */
+  enableFor(owner: string): void {
+    if (this.isOn) return;
+    if (!this.#roles.has(ROOT)) this.addRole({ name: ROOT });
+    for (const name of [ROOT, owner]) {
+      if (!this.#users.has(name))
+        this.addUser({ name, password: '', hashedPassword: '', options: { noPassword: true } });
+      this.grantRole({ user: name, role: ROOT });
+    }
+    this.enable();
+  }
+
   disable(): void {
     if (this.isOn) this.restart(false, this.revision + 1);
   }

@@ -3,6 +3,7 @@
  *
  *   {"create":"orders","quota":1073741824}    a new store, empty
  *   {"create":"tests","port":10}              the same, at the port of a deleted one
+ *   {"create":"shop","owner":"ann"}           the same, private; "ca" gives it an authority of its own
  *   {"set":"orders","keepRevisions":1000}     its limits; those that are not named are the settings of the learners
  *   {"delete":"orders"}                       its keys are gone for good
  *
@@ -41,9 +42,23 @@ export interface StoreLimits {
   /** How long earlier revisions can be read. Milliseconds. */
   readonly keepMs?: number | undefined;
   readonly keepRevisions?: number | undefined;
+  /** Writes a second at each learner. */
+  readonly rate?: number | undefined;
 }
 
-export interface StoreEntry extends StoreLimits {
+/** What makes a store private. */
+export interface StorePrivacy {
+  /** The user who has the role root from the beginning. Login cannot be switched off. */
+  readonly owner?: string | undefined;
+  /** The authorities of the store's clients, in PEM. `set` replaces them if it names any. */
+  readonly ca?: string | undefined;
+}
+
+export function isPrivate({ owner, ca }: StorePrivacy): boolean {
+  return owner !== undefined || ca !== undefined;
+}
+
+export interface StoreEntry extends StoreLimits, StorePrivacy {
   readonly name: string;
   readonly number: number;
   /** How far its port is above that of the default store, at every learner. */
@@ -60,8 +75,8 @@ export interface StoreEntry extends StoreLimits {
  * of a deleted one.
  */
 export type StoresCommand = Seen & { readonly version?: number } & (
-    | ({ readonly create: string; readonly used?: number; readonly port?: number } & StoreLimits)
-    | ({ readonly set: string } & StoreLimits)
+    | ({ readonly create: string; readonly used?: number; readonly port?: number } & StoreLimits & StorePrivacy)
+    | ({ readonly set: string } & StoreLimits & Pick<StorePrivacy, 'ca'>)
     | { readonly delete: string; readonly revision?: number }
   );
 
@@ -83,7 +98,11 @@ export const STORES_VERSION = 4;
 const STORES_MAX = 1_000;
 const NO_PORT = 'every port was used before: name that of a deleted store whose clients are gone, with --port-offset';
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
-const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
+/** As the name in a certificate of the cluster. */
+const OWNER = /^[A-Za-z0-9._-]{1,48}$/;
+/** The list of all stores must fit into one message. Two authorities with RSA keys of 4,096 bits fit. */
+const CA_LENGTH_MAX = 3_900;
+export const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions', 'rate'] as const;
 
 /** What is kept of deleted stores and earlier commands, under a key that is no name. */
 interface Past {
@@ -108,8 +127,8 @@ export const stores: StateMachine = {
   check(bytes) {
     requireFields(
       bytes,
-      ['create', 'port', ...LIMIT_FIELDS, 'seen'],
-      ['set', ...LIMIT_FIELDS, 'seen'],
+      ['create', 'port', ...LIMIT_FIELDS, 'owner', 'ca', 'seen'],
+      ['set', ...LIMIT_FIELDS, 'ca', 'seen'],
       ['delete', 'seen'],
       ['backup'],
     );
@@ -135,9 +154,10 @@ export const stores: StateMachine = {
     const late = lateness(command, store.changed, `store "${name}" was created or changed`);
     if (late !== undefined) return encodeJson(late);
     if ('set' in command) {
-      const { number, port, from } = store;
+      const { number, port, from, owner } = store;
+      const ca = command.ca ?? store.ca;
       if (changes !== undefined) rows.set(PAST_KEY, encodeJson(past));
-      return encodeJson(write(rows, { name, number, port, from, ...limitsOf(command), changed: changes }));
+      return encodeJson(write(rows, { name, number, port, from, ...limitsOf(command), owner, ca, changed: changes }));
     }
     rows.delete(encodeText(name));
     const { revision = 0, version } = command;
@@ -174,7 +194,8 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const seenByName = ofName === undefined ? 0 : (decodeJson(ofName) as { revision: number }).revision;
   const seenAtPort = port === unused ? 0 : (past.named ?? 0);
   const from = Math.min(Math.max(past.revision, seenByName, seenAtPort) + 1, LIMITS.firstRevisionMax);
-  return write(rows, { name, number, port, from, ...limitsOf(command), changed: past.changes });
+  const { owner, ca } = command;
+  return write(rows, { name, number, port, from, ...limitsOf(command), owner, ca, changed: past.changes });
 }
 
 /** That of the store with this number, unless another was named. No store with a lower number can have had it. */
@@ -233,9 +254,9 @@ function readCommand(bytes: Uint8Array): StoresCommand {
     const used = wholeNumber(given['used'], 0);
     const port = wholeNumber(given['port'], PORT_STEP);
     const numbers = { ...(used === undefined ? {} : { used }), ...(port === undefined ? {} : { port }) };
-    return { create: checkName(created), ...numbers, ...limitsOf(given), ...common };
+    return { create: checkName(created), ...numbers, ...limitsOf(given), ...privacyOf(given), ...common };
   }
-  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given), ...common };
+  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given), ...privacyOf(given), ...common };
   if (typeof deleted !== 'string') throw refusal(bytes, 'a command has a field "create", "set" or "delete"');
   const reached = wholeNumber(revision, 0);
   return { delete: checkName(deleted), ...(reached === undefined ? {} : { revision: reached }), ...common };
@@ -248,6 +269,20 @@ function limitsOf(given: Readonly<Record<string, unknown>> | StoreLimits): Store
     if (limit !== undefined) limits[field] = limit;
   }
   return limits;
+}
+
+function privacyOf({ owner, ca }: Readonly<Record<string, unknown>>): StorePrivacy {
+  if (owner !== undefined && (typeof owner !== 'string' || !OWNER.test(owner)))
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      'the owner of a store has 1 to 48 letters, digits, dots, dashes or underscores',
+    );
+  if (ca !== undefined && (typeof ca !== 'string' || ca === '' || ca.length > CA_LENGTH_MAX))
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `the authorities of a store are PEM of up to ${String(CA_LENGTH_MAX)} characters`,
+    );
+  return { ...(owner !== undefined && { owner }), ...(ca !== undefined && { ca }) };
 }
 
 function checkName(name: string): string {

@@ -13,6 +13,8 @@ import type { Membership, ServedPort } from './membership.ts';
 import { TLS12_CIPHERS } from './tls/ciphers.ts';
 import { StoreCertificates } from './tls/store-certificates.ts';
 import type { StoreTlsConfig } from './tls/store-certificates.ts';
+import { securePrivately } from './tls/tenants.ts';
+import type { PrivateStore } from './tls/tenants.ts';
 
 /** The settings of a learner. Other roles have none of them. */
 export interface StoreDoorsConfig extends StoreTlsConfig {
@@ -54,16 +56,27 @@ export class StoreDoors {
     return cert !== undefined || (this.#hasMemberTls && !isInsecure) ? 'https' : 'http';
   }
 
-  at(listen: ListenUrl): Door {
+  /** Throws FAILED_PRECONDITION for a private store at an address without TLS. */
+  at(listen: ListenUrl, store?: PrivateStore): Door {
     const address = hostPortText(listen);
     const isPlain = this.schemeAt(listen) === 'http';
+    if (isPlain && store !== undefined)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `a private store knows its clients by their certificates, and ${address} has no TLS`,
+      );
     if (isPlain && this.#hasMemberTls)
       return { port: { address }, admit: ({ path }, rights) => requireRight(ANONYMOUS, path, rights) };
     const keeper = isPlain ? this.#membership : (this.#own ?? this.#membership);
     const [port = { address }] = keeper.ports(listen);
     const admit: Door['admit'] = (call, rights) => keeper.admit(call, rights);
-    const { secured } = port;
-    if (secured === undefined) return { port, admit };
+    if (port.secured === undefined) return { port, admit };
+    const [{ identities }, own] = [
+      this.#membership,
+      this.#hasMemberTls ? this.#membership.ports(listen)[0]?.secured : undefined,
+    ];
+    const cluster = identities && own && { secured: own, identities };
+    const secured = store === undefined ? port.secured : securePrivately(port.secured, store, cluster);
     // Many clients of etcd, and the proxies before it, stop at TLS 1.2.
     const versions = {
       minVersion: this.#config['etcd.tls.min'] === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',

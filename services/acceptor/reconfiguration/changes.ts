@@ -122,8 +122,11 @@ export class Changes {
     for (;;) {
       const [basis, { list }] = [this.#basis(), this.#own.members];
       const wanted = { ...update(list), number: list.number + 1, configuration: basis.present.number };
-      if (list.number > 0 && hasSameContents(wanted, list)) return list;
-      await this.#decide(basis, wanted);
+      // This acceptor may have missed a list that undoes the change, so only a quorum can say that nothing is left to do.
+      const isSame = list.number > 0 && hasSameContents(wanted, list);
+      const chosen = await this.#decide(basis, isSame ? undefined : wanted);
+      if (chosen === 'nothing') return list;
+      if (chosen === wanted) return wanted;
     }
   }
 
@@ -281,8 +284,12 @@ export class Changes {
     );
   }
 
-  /** Basic Paxos. Resolves once this acceptor knows what is chosen. `reserved`: a successor whose members have just answered. */
-  async #decide(basis: Basis, wanted: Successor, reserved?: Configuration): Promise<void> {
+  /** Basic Paxos. Resolves once this acceptor knows what is chosen; without `wanted`, that may be nothing. `reserved`: a successor whose members have just answered. */
+  async #decide(
+    basis: Basis,
+    wanted: Successor | undefined,
+    reserved?: Configuration,
+  ): Promise<Successor | 'nothing' | 'overtaken'> {
     const { present, memberList } = basis;
     const { clock, random } = this.#ports;
     let isSent = false;
@@ -291,14 +298,15 @@ export class Changes {
       const ballot = ballotIn(++this.#round, owner, CLASSIC);
       try {
         const successor = await this.#pick(basis, ballot, wanted, reserved);
-        isSent ||= isSameSuccessor(successor, wanted);
+        if (successor === undefined) return 'nothing';
+        isSent ||= wanted !== undefined && isSameSuccessor(successor, wanted);
         await this.#ask(basis, ballot, successor);
         this.#announce(present, successor);
-        return;
+        return successor;
       } catch (error) {
         // Acceptors refuse if they know the successor.
         await this.#contacts.ask(present.members);
-        if (this.#present().id !== present.id || this.#own.members.chosen.number > memberList) return;
+        if (this.#present().id !== present.id || this.#own.members.chosen.number > memberList) return 'overtaken';
         if (tries === TRIES) throw notChosen(error, isSent);
         await sleep(clock, random.next() * RETRY_MS);
       }
@@ -306,10 +314,15 @@ export class Changes {
   }
 
   /** Phase 1. While nobody knows that a successor is chosen, the present configuration goes on: that is better than one that cannot work. */
-  async #pick(basis: Basis, ballot: Ballot, wanted: Successor, reserved?: Configuration): Promise<Successor> {
+  async #pick(
+    basis: Basis,
+    ballot: Ballot,
+    wanted: Successor | undefined,
+    reserved?: Configuration,
+  ): Promise<Successor | undefined> {
     const { present } = basis;
     const found = highestVote(await this.#ask(basis, ballot)) ?? wanted;
-    if (!isConfiguration(found)) return found;
+    if (found === undefined || !isConfiguration(found)) return found;
     try {
       if (found.id !== reserved?.id) await this.#reserve(found, () => false);
       return found;
@@ -318,7 +331,7 @@ export class Changes {
       const free = (await this.#ask(basis, ballot, undefined, true)).filter(({ vote }) => vote === undefined);
       const isFree = quorumOf(present).isPhase1(setOf(free.map(({ position }) => position)));
       if (!isFree) throw inTheWay(present, found, error);
-      if (reserved === undefined && isConfiguration(wanted)) throw error;
+      if (reserved === undefined && wanted !== undefined && isConfiguration(wanted)) throw error;
       return wanted;
     }
   }

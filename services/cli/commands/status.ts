@@ -20,6 +20,8 @@ import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
 import { laterOf, numberOf, waitingStandbys } from '../../../shared/ops/later.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
+import { STORE_COLUMNS, storeCells, storeRowsOf } from '../../../shared/ops/store/rows.ts';
+import type { StoreRow } from '../../../shared/ops/store/rows.ts';
 import { isAboutBackup } from '../../../shared/ops/diagnosis/backup.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
@@ -80,6 +82,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     ),
   );
   const logs = logRows(members).slice(0, logsMax);
+  const stores = storeRowsOf(members);
   const nobody = members.every(({ said }) => typeof said === 'string');
   const findings = diagnosis.findings.map(({ reason, severity, member }) => ({ code: reason.code, severity, member }));
   const verdict = diagnosis.verdict.reason.code;
@@ -96,6 +99,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
         configuration,
         backup,
         members: rows,
+        stores,
         logs,
       }),
     );
@@ -122,6 +126,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
       // On one line, to be copied.
       context.io.out(showLine(`  ${command}`));
     }
+    if (options.log === undefined) printStores(sheet, stores, logsMax);
     sheet.say('');
     if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
     else printLogs(sheet, logs);
@@ -350,6 +355,20 @@ function quorumLines(rows: readonly MemberRow[]): string[] {
   return [...who].map(
     ([quorum, members]) => `quorums DIFFER, so that members refuse one another  ${quorum}: ${members.join(', ')}`,
   );
+}
+
+/** The stores with an alarm come first, so that the limit does not hide them. */
+function printStores(sheet: Sheet, stores: readonly StoreRow[], most: number): void {
+  if (stores.length === 0) return;
+  const isWell = ({ isUnserved, alarms }: StoreRow): number => Number(!isUnserved && alarms.length === 0);
+  const shown = stores.toSorted((a, b) => isWell(a) - isWell(b)).slice(0, most);
+  sheet.say('');
+  sheet.table(
+    STORE_COLUMNS,
+    shown.map((row) => ({ cells: storeCells(row) })),
+    { long: 'store' },
+  );
+  if (stores.length > most) sheet.say(`… of ${stores.length} stores; see --limit or synodctl store list`);
 }
 
 /** `survives  the loss of any 2 machines` */

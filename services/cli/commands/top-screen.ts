@@ -1,6 +1,7 @@
 /** The lines of `synodctl top`: everything in 80 columns, and in as many lines as there are. */
 import { painted } from '../sheet.ts';
 import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/ops/text.ts';
+import { STORE_COLUMNS, storeCells } from '../../../shared/ops/store/rows.ts';
 import { leaderText, noLogsText } from './log-rows.ts';
 import { ENDS } from './top-view.ts';
 import type { Quantiles, Row, View } from './top-view.ts';
@@ -11,6 +12,7 @@ type Widths = readonly number[];
 const PROPOSERS: Widths = [-8, -9, 5, 9, 6, 8, 13, 13];
 const ACCEPTORS: Widths = [-8, -9, 7, 10, 9, 13, 9, 8];
 const LEARNERS: Widths = [-8, -9, 9, 8, 13, 7, 10];
+const STORES: Widths = [-14, -12, 8, 15, 8, 7, -10];
 const LOGS: Widths = [-26, -10, -15, 9, 9];
 
 /** After the id of a member. */
@@ -28,6 +30,7 @@ export interface Size {
 /** One screen; logs that do not fit are counted in the last line. */
 export function screenOf(view: View, at: number, { columns, rows, live, color }: Size): string[] {
   const lines = [...headLines(view, at, columns, live), ...memberLines(view)];
+  lines.push(...storeLines(view, Math.floor((rows - lines.length) / 2)));
   const left = Math.max(2, rows - lines.length);
   if (view.logs.length > 0 || isAnybodyUp(view)) lines.push(...logLines(view, left));
   const shown = lines.slice(0, rows).map((line) => cutTo(showLine(line), columns));
@@ -97,6 +100,20 @@ function hasAnswered({ state }: Pick<Row, 'state'>): boolean {
 
 function isAnybodyUp({ proposers, acceptors, learners }: View): boolean {
   return [...proposers, ...acceptors, ...learners].some(hasAnswered);
+}
+
+/** The stores get up to `rows` lines, and at least one for the busiest. */
+function storeLines({ stores }: View, rows: number): string[] {
+  if (stores.length === 0) return [];
+  const shown = stores.slice(0, Math.max(1, rows - 2));
+  const cells = shown.map((row) =>
+    storeCells(row).map((cell, at) => (at < 2 ? cutTo(cell, -(STORES[at] as number)) : cell)),
+  );
+  const more = stores.length - shown.length;
+  return [
+    ...[STORE_COLUMNS, ...cells].map((row) => line(STORES, row)),
+    more > 0 ? `… and ${more} more stores; see synodctl store list` : '',
+  ];
 }
 
 function logLines({ logs, acceptors, deciding }: View, rows: number): string[] {

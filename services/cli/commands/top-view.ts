@@ -4,6 +4,8 @@ import type { Endpoints } from '../../../shared/ops/endpoints.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import type { LogRow } from '../../../shared/ops/log-rows.ts';
+import { storeRowsOf } from '../../../shared/ops/store/rows.ts';
+import type { StoreRow } from '../../../shared/ops/store/rows.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { summaryOf } from '../../../shared/ops/diagnosis/render.ts';
@@ -47,6 +49,8 @@ export interface View {
   readonly proposers: readonly Row[];
   readonly acceptors: readonly Row[];
   readonly learners: readonly Row[];
+  /** The busiest come first. */
+  readonly stores: readonly StoreRow[];
   readonly logs: readonly LogView[];
 }
 
@@ -74,6 +78,9 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   return {
     overMs,
     deciding: { canDecide: diagnosis.canDecide, ...summaryOf(diagnosis) },
+    stores: storeRowsOf(now.members).sort(
+      (a, b) => b.writesPerSecond + b.readsPerSecond - a.writesPerSecond - a.readsPerSecond,
+    ),
     logs,
     proposers: rows('proposer'),
     acceptors: rows('acceptor'),

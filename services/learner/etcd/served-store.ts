@@ -24,6 +24,7 @@ import { growthBy, Quota } from './quota.ts';
 import type { QuotaSettings } from './quota.ts';
 import type { Sendable } from './reads.ts';
 import type { Secrets } from './secrets.ts';
+import { Traffic } from './traffic.ts';
 
 export interface StoreSettings extends QuotaSettings {
   /**
@@ -35,6 +36,10 @@ export interface StoreSettings extends QuotaSettings {
   readonly ttlMin: number;
   /** How often a watch hears that nothing has happened, if it wants that. Milliseconds. */
   readonly progressMs: number;
+  /** The most writes a second at this learner. Default: no limit. */
+  readonly rate?: number | undefined;
+  /** The user who gets the role root whenever login is found switched off. Default: login may be off. */
+  readonly owner?: string | undefined;
 }
 
 /** What all stores of a learner share. */
@@ -72,6 +77,8 @@ const TAG = { header: 0x0a, revision: 0x18 };
  * their login into the log, because it may end while they are on their way.
  */
 const CHECKED_LOCALLY: ReadonlySet<Change['$case']> = new Set(['put', 'deleteRange', 'txn', 'leaseGrant', 'renew']);
+/** The changes that count as writes. A renewal is never refused for the rate, because a lease would end. */
+const WRITES: ReadonlySet<Change['$case']> = new Set(['put', 'deleteRange', 'txn', 'leaseGrant']);
 /** The kinds of changes of members, users and roles. */
 const MANAGING = /^(?:member|moveLeader|auth|user|role)/;
 
@@ -79,6 +86,7 @@ export class ServedStore {
   readonly node: StoreNode;
   readonly ports: ServedPorts;
   readonly leader: LeaderCheck;
+  readonly traffic: Traffic;
   /** It changes when this learner takes over a member that an operator has added. */
   identity: Identity;
   settings: StoreSettings;
@@ -94,6 +102,7 @@ export class ServedStore {
     this.identity = identity;
     this.settings = settings;
     this.ports = ports;
+    this.traffic = new Traffic(node.ports.clock);
     this.leader = new LeaderCheck(node, () => ports.deafness());
     this.#catchingUp = new CatchingUp(node, () => ports.isBehindOthers(node.log));
   }
@@ -125,6 +134,9 @@ export class ServedStore {
     if (!this.#isCaughtUp(call)) await this.catchUp(call, 'serializable');
     // The rights come first, so that only those who may write raise the alarm.
     if (node.state.live.users.isOn) await this.#precheck(call, change);
+    if (WRITES.has(change.$case)) this.traffic.admitWrite(this.settings.rate);
+    if (change.$case === 'authDisable' && this.settings.owner !== undefined)
+      throw new Refusal('invalid auth management');
     const growth = growthBy(node.state, change);
     if (growth > 0 && this.#quota.needsAlarm(growth)) await this.#quota.raiseAlarm(growth);
     if (node.state.members.isFull) await this.#precheck(call, change);
@@ -148,6 +160,7 @@ export class ServedStore {
     work: (state: StoreState, access: Access, hold: Hold) => Steps<T>,
   ): Promise<Sendable<T>> {
     if (consistency === 'linearizable' || !this.#isCaughtUp(call)) await this.catchUp(call, consistency);
+    this.traffic.totals.reads++;
     return this.node.reads.run(call, (state, hold) => work(state, this.accessOf(call), hold));
   }
 
@@ -167,6 +180,14 @@ export class ServedStore {
       if (tokenOf(call) !== undefined) this.#logins.set(call, this.#loginOf(call) ?? null);
     }
     this.node.view(() => undefined);
+    const owner = this.#missingOwner;
+    if (owner !== undefined) await this.node.submit({ request: { $case: 'own', value: owner } });
+  }
+
+  /** The owner of the store, while login is off: before the first call, and after an install of a state without login. */
+  get #missingOwner(): string | undefined {
+    const { owner } = this.settings;
+    return owner === undefined || this.node.state.live.users.isOn ? undefined : owner;
   }
 
   /** What the caller may do. Throws a Refusal for a token that is not valid. */
@@ -198,7 +219,7 @@ export class ServedStore {
 
   /** Whether a serializable `catchUp` has nothing to wait for. If so, it throws what that would. */
   #isCaughtUp(call: Call): boolean {
-    if (!this.node.isCurrent || this.#isBehindToken(call)) return false;
+    if (!this.node.isCurrent || this.#isBehindToken(call) || this.#missingOwner !== undefined) return false;
     this.leader.require(call);
     return true;
   }
@@ -234,6 +255,7 @@ export class ServedStore {
   /** The user of the caller's token, or of a certificate with the same name. Throws a Refusal for a token that is not valid. */
   #callerOf(call: Call): Caller {
     const { users } = this.node.state.live;
+    if (this.#missingOwner !== undefined) throw new Refusal('permission denied');
     if (!users.isOn) return ANONYMOUS;
     if (tokenOf(call) !== undefined) {
       const login = this.#loginOf(call);

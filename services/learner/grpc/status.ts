@@ -36,7 +36,7 @@ export interface StatusOptions {
   readonly stalled: () => readonly string[];
   readonly storeBytes: () => number;
   /** The stores, and the addresses at which clients of etcd reach them here. */
-  readonly stores: () => Pick<Stores, 'url' | 'places' | 'isServing'>;
+  readonly stores: () => Pick<Stores, 'url' | 'places'>;
 }
 
 const LOGS_MAX = 1_000;
@@ -108,7 +108,6 @@ export class StatusPages {
       proposers: proposers.links(),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
-      servesStores: stores().isServing,
       group: placement.group,
       members: members && writeMembers(members),
     };

@@ -8,7 +8,7 @@ const PEOPLE = ['operator', 'client', 'reader'] as const;
 
 const FORMS =
   'acceptor/N, proposer/N or learner/N with a number from 1 to 65535, acceptor, proposer or learner for all members of a role, ' +
-  'or operator/NAME, client/NAME or reader/NAME with 1 to 48 letters, digits, dots, dashes or underscores';
+  'or operator/NAME, client/NAME, reader/NAME or tenant/STORE.NAME with 1 to 48 letters, digits, dots, dashes or underscores';
 
 /**
  * Whether the path of an id, such as `acceptor/3` or `operator/ann`, is that of a member. Throws UsageError for what is
@@ -20,7 +20,8 @@ export function isMemberName(name: string): boolean {
   const isPerson = PEOPLE.some((each) => each === role);
   const fits = isMember
     ? id === undefined || (/^[1-9]\d{0,4}$/.test(id) && Number(id) <= ID_MAX)
-    : isPerson && /^(?!\.\.?$)[A-Za-z0-9._-]{1,48}$/.test(id ?? '');
+    : (isPerson || (role === 'tenant' && /^[a-z][a-z0-9-]*\../.test(id ?? ''))) &&
+      /^(?!\.\.?$)[A-Za-z0-9._-]{1,48}$/.test(id ?? '');
   if (fits && more.length === 0) return isMember;
   throw new UsageError(`a certificate can be for ${FORMS}, not for ${JSON.stringify(name)}`);
 }

@@ -1,11 +1,13 @@
 /** Whether every log and store can be written now. The first obstacle on the way of a proposal is the verdict. */
 import { isProbeLog, LIMITS } from '../../base/limits.ts';
 import { NoAnswer } from '../../host/discovery/directory.ts';
+import { groupOf, owns } from '../../membership/groups.ts';
 import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
 import { isAnotherHeard, unknownAcceptors } from '../configured.ts';
 import type { RoleName } from '../endpoints.ts';
 import { answering, failsCheck, heardBy, isReady, isUnreachable, ofRole, whoOf } from '../member.ts';
 import type { Member, Said, SaidBy } from '../member.ts';
+import { storeRows } from '../store/rows.ts';
 import type { Verdict } from './findings.ts';
 import { refusedLogs, without } from './voters.ts';
 import type { Proposer, Voters } from './voters.ts';
@@ -103,9 +105,10 @@ function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | 
   const current = learners.filter((said) => voters.canChoose(heardBy(said, 'acceptor')));
   const full = current.flatMap(({ status }) => status.stores).filter(({ isFull }) => isFull);
   if (full.length > 0) return { code: 'stores-full', stores: [...new Set(full.map(({ name }) => name))].sort() };
-  // A learner without `etcd.listen` lists no stores.
-  const lists = learners.map(({ status }) => status.stores).filter((stores) => stores.length > 0);
-  const unserved = common(lists.map((stores) => stores.flatMap(({ name, failure }) => (failure === '' ? [] : name))));
+  const asked = ofRole('learner', members).map(({ id }) => id);
+  const unserved = storeRows(learners.map(({ status }) => status))
+    .filter(({ isUnserved, learners: holders }) => isUnserved && holders.every((id) => asked.includes(id)))
+    .map(({ name }) => name);
   return areAllKnown && unserved.length > 0 ? { code: 'stores-unserved', stores: unserved.sort() } : undefined;
 }
 
@@ -114,7 +117,7 @@ function stoppedLogs(members: readonly Member[]): string[] {
   const learners = answering('learner', members).map(({ said }) => said);
   const unserved = mayAnotherLearnerRun(members)
     ? []
-    : common(learners.map((said) => [...unservedBy(said), ...said.status.stalled]));
+    : commonToHolders(learners, (said) => [...unservedBy(said), ...said.status.stalled]);
   const proposers = answering('proposer', members).map(({ said }) => said);
   const isLed = (log: string): boolean =>
     proposers.some(({ logs }) => logs.some((each) => each.log === log && each.leading === Leading.LEADING_LEADS));
@@ -161,13 +164,11 @@ export function missingValues(members: readonly Member[]): Extract<Verdict, { co
   const statuses = answers.map(({ status }) => status);
   const lost = new Set(away.length > 0 ? [] : statuses.flatMap((each) => each.lost));
   // A learner that has only stopped a log may have all of it, unless another one has found that it cannot give it.
-  const logs = common(
-    statuses.map((status) => [
-      ...status.lost,
-      ...status.lacking,
-      ...status.stopped.map(({ log }) => log).filter((log) => lost.has(log)),
-    ]),
-  ).filter((log) => !isProbeLog(log));
+  const logs = commonToHolders(answers, ({ status }) => [
+    ...status.lost,
+    ...status.lacking,
+    ...status.stopped.map(({ log }) => log).filter((log) => lost.has(log)),
+  ]).filter((log) => !isProbeLog(log));
   if (logs.length === 0) return undefined;
   const isCut = statuses.some((each) => Math.max(each.lost.length, each.lacking.length) >= LIMITS.statusLogsMax);
   return { code: 'values-missing', logs, isCut, holders: away.map(whoOf) };
@@ -176,6 +177,17 @@ export function missingValues(members: readonly Member[]): Extract<Verdict, { co
 /** Each list of a status is cut off by itself, so `lost` may name logs that `lacking` leaves out. */
 export function unservedBy({ status }: SaidBy<'learner'>): string[] {
   return [...status.lost, ...status.lacking, ...status.stopped.map(({ log }) => log)];
+}
+
+/** The logs that each learner which holds them has in its list. The learners of other groups say nothing of a store. */
+function commonToHolders(
+  learners: readonly SaidBy<'learner'>[],
+  listOf: (said: SaidBy<'learner'>) => readonly string[],
+): string[] {
+  const lists = learners.map((said) => [said.status, new Set(listOf(said))] as const);
+  return [...new Set(lists.flatMap(([, logs]) => [...logs]))].filter((log) =>
+    lists.every(([status, logs]) => logs.has(log) || !owns(status.members, groupOf(status), log)),
+  );
 }
 
 /** What is in every list. */

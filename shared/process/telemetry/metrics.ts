@@ -118,6 +118,16 @@ export class Metrics {
     );
   }
 
+  /** A metric whose series come and go. The caller bounds their number. */
+  seriesOf(
+    type: 'counter' | 'gauge',
+    name: string,
+    help: string,
+    read: () => Pick<Sample, 'labels' | 'value'>[],
+  ): void {
+    this.#register(type, name, help, read);
+  }
+
   histogram<const L extends LabelValues>(
     name: string,
     help: string,

@@ -3,7 +3,7 @@ import type { Caller } from '../../wire/codec/header.ts';
 import { ID_MAX, memberNumber } from '../../process/config/values.ts';
 
 const MEMBERS = ['acceptor', 'proposer', 'learner'] as const;
-const CALLERS = [...MEMBERS, 'operator', 'client', 'reader'] as const;
+const CALLERS = [...MEMBERS, 'operator', 'client', 'reader', 'tenant'] as const;
 
 /** The default of the setting `tls.id`. */
 export const SPIFFE_IDS = 'spiffe://{cluster}/{role}/{id}';

@@ -128,7 +128,8 @@ export class TlsMembership implements Membership {
       tls: () => this.#server('clients'),
       whyNot: (socket) => {
         const known = this.#client(socket);
-        return 'unknown' in known ? known.unknown : undefined;
+        if ('unknown' in known) return known.unknown;
+        return known.caller.role === 'tenant' ? `its certificate is of ${known.caller.name}` : undefined;
       },
     };
   }

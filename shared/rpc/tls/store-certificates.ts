@@ -2,7 +2,7 @@
  * The certificates that etcd's users already have, at the ports of stores. Whatever such a certificate says, its owner
  * is at most a client: never an operator or a member. Its common name is at most a user of the store.
  */
-import type { TLSSocket, TlsOptions } from 'node:tls';
+import type { PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
 import type { Log } from '../../base/log.ts';
 import { hostPortText } from '../../process/config/values.ts';
 import type { HostPort } from '../../process/config/values.ts';
@@ -31,6 +31,12 @@ export interface StoreTlsConfig {
   readonly 'etcd.ca'?: string | undefined;
   readonly 'etcd.crl'?: string | undefined;
   readonly 'etcd.clients'?: (typeof STORE_CLIENTS)[number] | undefined;
+}
+
+/** The client whose user is the common name of a certificate. Of several, Go takes the last. */
+export function clientNamedIn(subject: PeerCertificate['subject'] | undefined): Caller {
+  const user = [subject?.CN ?? ''].flat().at(-1) ?? '';
+  return user === '' ? ANONYMOUS : { role: 'client', id: undefined, name: `client ${user}` };
 }
 
 export class StoreCertificates {
@@ -96,13 +102,10 @@ export class StoreCertificates {
   #known(socket: TLSSocket): Known {
     if (this.#config['etcd.ca'] === undefined) return { unknown: SHOWED_NONE };
     const known = knownBy(socket, ({ subject, subjectaltname }) => {
-      // `etcd.ca` may hold the cluster's own authority, whose readers must not become writers.
+      // `etcd.ca` may hold the cluster's own authority, whose readers must not become writers, nor its tenants clients of all stores.
       const own = this.#identities?.read(subjectaltname);
-      if (typeof own === 'object' && own.role === 'reader') return own;
-      // Of several, Go takes the last.
-      const user = [(subject as typeof subject | undefined)?.CN ?? ''].flat().at(-1) ?? '';
-      if (user === '' || this.#config['etcd.clients'] === 'trusted') return ANONYMOUS;
-      return { role: 'client', id: undefined, name: `client ${user}` };
+      if (typeof own === 'object' && (own.role === 'reader' || own.role === 'tenant')) return own;
+      return this.#config['etcd.clients'] === 'trusted' ? ANONYMOUS : clientNamedIn(subject);
     });
     return 'unknown' in known || this.#certificates.admits(socket) ? known : { unknown: 'its certificate is revoked' };
   }

@@ -7,7 +7,7 @@ import { bytesOf, hexOf, INCARNATION_BYTES, member, need, readEnum } from './fie
 export type Role = 'proposer' | 'acceptor' | 'learner' | 'client';
 
 /** Whoever is no member: it operates the cluster, uses it, or only looks at it. */
-export type Person = 'operator' | 'client' | 'reader';
+export type Person = 'operator' | 'client' | 'reader' | 'tenant';
 
 /** Who calls, by its credential. */
 export interface Caller {

@@ -227,6 +227,18 @@ describe('the decree', () => {
     expect(await ballot(3, 2)).toMatchObject({ promised: classic(50) });
   });
 
+  test('an acceptor that has missed a list does not take a change for done because its own list has it', async () => {
+    const { cluster, change } = await formed();
+    const { network } = cluster;
+    cluster.network = (call, send) =>
+      call.to === 3 || call.from === 3 ? Promise.reject(new Error('cut off')) : send();
+    await change({ leaderZone: 'a' });
+    expect(cluster.own(3).members.chosen.leaderZone).toBe('');
+    cluster.network = network;
+    await cluster.wait(cluster.own(3).changes.changeMembers((list) => ({ ...list, leaderZone: '' })));
+    expect(cluster.own(3).members.chosen).toMatchObject({ number: 3, leaderZone: '' });
+  });
+
   test('a list lets an acceptor trim while its disk is too full to store that list', async () => {
     const { cluster, change, hold, floorAt } = await formed({ learner: fixed(1, 2) });
     await cluster.vote(ALL, 'a b');

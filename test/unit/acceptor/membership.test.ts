@@ -107,7 +107,7 @@ describe('a restarted acceptor whose journal ends at position 5 (R5)', () => {
     const { membership, said } = rig((acceptor, remembered) =>
       Promise.resolve({ introduction: { ...second, acceptor, disk: disk(acceptor) }, remembered }),
     );
-    membership.start({ ...EMPTY_ROSTER_STATE, roster, start: 1 }, 5, [1, 2]);
+    membership.start({ ...EMPTY_ROSTER_STATE, roster, start: 1 }, 5, [[1, 2]]);
     await settled();
     const greet = (learner: number, sent: number) => (): void => {
       membership.admitLearner({

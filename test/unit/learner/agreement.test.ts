@@ -3,6 +3,7 @@ import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { Comparison } from '../../../services/learner/compare/comparison.ts';
 import type { Compared, Comparisons } from '../../../services/learner/compare/comparison.ts';
 import { schedulerOn } from '../../support/learner-ports.ts';
+import { ungrouped } from '../../support/placement.ts';
 
 const A = new Uint8Array(32).fill(1);
 const B = new Uint8Array(32).fill(2);
@@ -250,7 +251,12 @@ test.each([
 /** A comparison for a learner that has only the parts which a test needs. */
 function comparisonOf({ send, replica, ...parts }: Record<string, unknown>): Comparison {
   const defaults = { progress: () => undefined, lastCheckpoint: () => 0, needsLoadForDigest: () => false };
-  const node = { followed: { find: () => undefined }, replica: { ...defaults, ...(replica as object) }, ...parts };
+  const node = {
+    placement: ungrouped(),
+    followed: { find: () => undefined },
+    replica: { ...defaults, ...(replica as object) },
+    ...parts,
+  };
   return new Comparison(node as unknown as Compared, send as (learner: number, told: Comparisons) => void);
 }
 

@@ -25,6 +25,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
 import { votes } from '../../support/paxos.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
+import { ungrouped } from '../../support/placement.ts';
 
 const logs = logsThat(() => Promise.reject(new Error('it is proposed')));
 
@@ -56,6 +57,7 @@ async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(
     replica,
     followed,
     backlog,
+    placement: ungrouped(),
     perform: (effect) => void (effect.kind === 'fetch' && fetched.add(effect.message.log)),
     onApplied: () => undefined,
     onNeedsTick: () => undefined,

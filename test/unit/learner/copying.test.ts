@@ -8,12 +8,13 @@ import { FollowedLog } from '../../../services/learner/followed-log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Copy, CopyQuestion } from '../../../shared/replica/parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
+import { ungrouped } from '../../support/placement.ts';
 
 /** The copier of a learner that has no log yet, unless `replica` says otherwise. */
 function copierOf(ports: Omit<CopierPorts, 'log'>, replica: object = { progress: () => undefined }) {
   const logs = new Map<string, FollowedLog>();
   const of = (name: string): FollowedLog => logs.getOrInsertComputed(name, () => new FollowedLog(name));
-  const node = { replica, followed: { find: of }, newHash: () => createHash('sha256') };
+  const node = { replica, placement: ungrouped(), followed: { find: of }, newHash: () => createHash('sha256') };
   const copier = new Copier(node as unknown as Taker, { ...ports, log: silentLog });
   return { of, ask: (log: string) => copier.ask(of(log)), isLost: copier.isLost.bind(copier) };
 }

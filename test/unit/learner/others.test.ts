@@ -22,6 +22,7 @@ import type { MemberPorts } from '../../../shared/host/member.ts';
 import { STORE_MACHINE } from '../../../shared/kv/command.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { SECRET } from '../../support/secret.ts';
+import { ungrouped } from '../../support/placement.ts';
 
 const MACHINES = new Map([
   ['seats', { version: 2 } as StateMachine],
@@ -267,6 +268,7 @@ test('the list of logs is right when one ends while another begins', () => {
       followed: { stoppedNames: () => [], stopOf: NOTHING },
       machine: { seen: () => 0 },
       waitsFor: () => '',
+      placement: ungrouped(),
       missing: { all: () => [] },
       agreement: { agreed: () => 0 },
     },

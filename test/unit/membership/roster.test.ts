@@ -395,7 +395,7 @@ describe('what is remembered of an acceptor', () => {
 
 describe('the learners of a restarted acceptor', () => {
   /** The other acceptors have stored its start. */
-  function restarted(learners: readonly number[]): Bench {
+  function restarted(...learners: readonly (readonly number[])[]): Bench {
     const a = new Bench(1).feed({ kind: 'started', state: stored(COMPLETE), position: 50, learners }).persist();
     return a.answer(2, COMPLETE, a.mine()).answer(3, COMPLETE, a.mine());
   }

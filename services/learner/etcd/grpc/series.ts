@@ -19,14 +19,26 @@ const CODES = [
 /** A learner's transactions are what etcd calls commits of the backend. All its stores share them. */
 const COMMITS = { own: 'synod_learner_apply_seconds', etcd: 'etcd_disk_backend_commit_duration_seconds' };
 
-/** The metrics of the learner, and behind them those of this store. */
-export function withEtcdSeries(learner: Metrics, store: ServedStore, status: StoreStatus, calls: CallCounts): Metrics {
+/** The metrics of this store, behind those of the learner if `showsLearner`. A tenant must not see those, which tell of other stores. */
+export function withEtcdSeries(
+  learner: Metrics,
+  store: ServedStore,
+  status: StoreStatus,
+  calls: CallCounts,
+  showsLearner: boolean,
+): Metrics {
   const scrape = async (): Promise<string> => {
     const [own, hasLeader] = await Promise.all([learner.scrape(), store.leader.hasLeader()]);
     const commits = own.split('\n').flatMap((line) => {
       return line.includes(COMMITS.own) ? [line.replace(COMMITS.own, COMMITS.etcd)] : [];
     });
-    return [own, ...commits, ...ofStore(store, status, hasLeader), ...ofCalls(calls), ''].join('\n');
+    return [
+      ...(showsLearner ? [own] : []),
+      ...commits,
+      ...ofStore(store, status, hasLeader),
+      ...ofCalls(calls),
+      '',
+    ].join('\n');
   };
   return { contentType: learner.contentType, scrape };
 }
@@ -47,6 +59,7 @@ function* ofStore(store: ServedStore, status: StoreStatus, hasLeader: boolean): 
   yield* gauge('etcd_server_is_leader', '1 at the member that Status names as the leader', Number(isLeader));
   yield* gauge('etcd_mvcc_db_total_size_in_bytes', 'dbSize, as in Status', dbSizeOf(known));
   yield* gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'dbSizeInUse, as in Status', known.live.events.bytes);
+  yield* gauge('etcd_debugging_mvcc_keys_total', 'Keys that exist', known.live.index.keyCount);
   yield* gauge('etcd_debugging_mvcc_current_revision', 'The revision of the store', known.head.revision);
   yield* gauge('etcd_debugging_mvcc_compact_revision', 'The revision of the last compaction', known.head.compacted);
 }

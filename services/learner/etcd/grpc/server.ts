@@ -1,7 +1,7 @@
 /** Serves one store to etcd's clients, at addresses of its own. */
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { STORES_LOG } from '../../../../shared/machine/machines.ts';
-import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
+import { DEFAULT_STORE, isPrivate, LIMIT_FIELDS } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
 import type { LearnerNode } from '../../node.ts';
 import { Compactor } from '../compactor.ts';
@@ -14,6 +14,9 @@ import { isLoopback } from '../../../../shared/rpc/loopback.ts';
 import type { RunningServer, ServeOptions } from '../../../../shared/rpc/serve.ts';
 import type { Host } from '../../../../shared/host/host.ts';
 import { storeLog } from '../../../../shared/kv/log.ts';
+import { AlarmType } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreUse } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { Traffic } from '../traffic.ts';
 import { STORE_RIGHTS } from '../../../../shared/wire/store-rights.ts';
 import type { LearnerConfig } from '../../config.ts';
 import { gateway } from './gateway.ts';
@@ -113,6 +116,26 @@ export class StoreServer {
     return this.#entry;
   }
 
+  get traffic(): Traffic {
+    return this.#store.traffic;
+  }
+
+  /** Undefined while the store is not loaded here. */
+  get use(): StoreUse | undefined {
+    const { node, traffic } = this;
+    if (node.known === undefined) return undefined;
+    const { live, head, members } = node.known;
+    return {
+      keys: live.index.keyCount,
+      revision: head.revision,
+      quota: this.quotaBytes,
+      alarms: [...new Set(members.alarms.map(({ alarm }) => (alarm === AlarmType.NOSPACE ? 'NOSPACE' : 'CORRUPT')))],
+      writesPerSecond: traffic.perSecond('writes'),
+      readsPerSecond: traffic.perSecond('reads'),
+      refusedPerSecond: traffic.perSecond('refused'),
+    };
+  }
+
   get quotaBytes(): number {
     return this.#store.settings.quotaBytes;
   }
@@ -203,11 +226,15 @@ export class StoreServer {
   ): Promise<RunningServer[]> {
     const { host } = this.#ports;
     const callCounts = this.#callCounts;
-    const pages = pagesOf(this.#store, withEtcdSeries(host.metrics, this.#store, this.#status, callCounts));
+    const pages = pagesOf(
+      this.#store,
+      withEtcdSeries(host.metrics, this.#store, this.#status, callCounts, !isPrivate(this.#entry)),
+    );
+    const privately = isPrivate(this.#entry) ? { name: this.#entry.name, ca: () => this.#entry.ca } : undefined;
     const servers: RunningServer[] = [];
     try {
       for (const at of listen) {
-        const door = host.storeDoors.at(at);
+        const door = host.storeDoors.at(at, privately);
         const http: ServeOptions['http'] = (routes) =>
           gateway(routes, pages, (call) => door.admit(call, STORE_RIGHTS), host.scheduler);
         servers.push(await host.serveClients(door, { ...serving, http, callCounts, rights: STORE_RIGHTS }));
@@ -227,8 +254,9 @@ export class StoreServer {
   /** Other limits count from now on. */
   limit(entry: StoreEntry): void {
     const before = this.#entry;
-    if ((['quota', 'keepMs', 'keepRevisions'] as const).every((limit) => entry[limit] === before[limit])) return;
+    if (LIMIT_FIELDS.every((limit) => entry[limit] === before[limit]) && entry.ca === before.ca) return;
     this.#entry = entry;
+    if (entry.ca !== before.ca) for (const server of this.#servers) server.renew();
     this.#store.settings = this.#settings();
     this.#compact();
   }
@@ -332,6 +360,8 @@ export class StoreServer {
       },
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
+      rate: this.#entry.rate,
+      owner: this.#entry.owner,
     };
   }
 }

@@ -9,6 +9,7 @@ import { RETENTION_LOG, STORES_LOG } from '../../../../shared/machine/machines.t
 import { retention } from '../../../../shared/machine/retention.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
+import { groupsOf } from '../../../../shared/membership/groups.ts';
 import type { Note } from '../../../../shared/paxos/notes.ts';
 import type { ListenUrl } from '../../../../shared/process/config/values.ts';
 import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
@@ -21,6 +22,7 @@ import type { Claim } from './claims.ts';
 import { nodeCryptography } from './cryptography.ts';
 import { Secrets } from '../secrets.ts';
 import { nameOf } from '../own-member.ts';
+import { exposeStores } from './store-metrics.ts';
 import { StoreServer } from './server.ts';
 import type { SharedPorts, StorePorts } from './server.ts';
 
@@ -35,6 +37,8 @@ export class Stores {
   readonly #ports: SharedPorts;
   /** By log. */
   readonly #servers = new Map<string, StoreServer>();
+  /** The stores of all groups, by log. */
+  #all: ReadonlyMap<string, StoreEntry> = new Map([[DEFAULT_LOG, DEFAULT_STORE]]);
   /** Stores that cannot be served here, by log, and why. */
   readonly #failed = new Map<string, string>();
   /** Stores that wait for a quorum before they can be served. */
@@ -62,6 +66,7 @@ export class Stores {
       isBehindOthers: (log) => this.#isBehindOthers(log),
       renewing: ports.virtualTime?.renewing,
     };
+    exposeStores(ports.host.metrics, ports.node.placement.group, () => this.#servers.values());
     ports.node.replica.listen((event) => {
       if (event.kind === 'result') this.#servers.get(event.log)?.node.applied(event.slot, event.result as Outcome);
     });
@@ -72,20 +77,23 @@ export class Stores {
     return this.#servers.get(DEFAULT_LOG)?.url;
   }
 
-  get isServing(): boolean {
-    return this.#config['etcd.listen'] !== undefined;
-  }
-
   get places(): StoreAddress[] {
-    return [...this.#servers].map(([log, { entry, node, url = '' }]) => ({
-      number: entry.number,
-      name: entry.name,
-      bytes: node.known?.live.events.bytes,
-      url,
-      failure: this.#failed.get(log) ?? '',
-      copiedBytes: this.#ports.node.followed.find(log)?.copiedBytes ?? 0,
-      isFull: node.known?.members.isFull === true,
-    }));
+    if (this.#config['etcd.listen'] === undefined) return [];
+    const { replica, followed } = this.#ports.node;
+    return Array.from(this.#all, ([log, { number, name }]) => {
+      const server = this.#servers.get(log);
+      return {
+        number,
+        name,
+        groups: [...groupsOf(replica.known.members(), log)],
+        bytes: server?.node.known?.live.events.bytes,
+        use: server?.use,
+        url: server?.url ?? '',
+        failure: this.#failed.get(log) ?? '',
+        copiedBytes: followed.find(log)?.copiedBytes ?? 0,
+        isFull: server?.node.known?.members.isFull === true,
+      };
+    });
   }
 
   gauges(): Pick<Gauges, 'kv_revision' | 'kv_bytes' | 'kv_bytes_max' | 'kv_full' | 'kv_watches' | 'kv_watches_behind'> {
@@ -131,7 +139,10 @@ export class Stores {
       // A log that no learner has shows only after the acceptors have named it. Its store may be deleted.
       if (lacking().some((log) => !this.#servers.has(log))) this.#seen = -1;
       void this.#update(listen);
-      if (listen !== undefined) for (const server of this.#servers.values()) void server.publish();
+      for (const server of this.#servers.values()) {
+        server.traffic.sample();
+        void server.publish();
+      }
     });
   }
 
@@ -178,8 +189,9 @@ export class Stores {
       const isKnown = followed.stopOf(STORES_LOG) === undefined;
       const list: Omit<StoresList, 'changes'> = isKnown
         ? (decodeJson(replica.ask(STORES_LOG, encodeJson({}))) as StoresList)
-        : { stores: [...this.#servers.values()].map(({ entry }) => entry), last: 0 };
+        : { stores: [...this.#all.values()], last: 0 };
       const wanted = new Map([DEFAULT_STORE, ...list.stores].map((entry) => [storeLog(entry.number), entry]));
+      this.#all = wanted;
       const ends = [...this.#servers].map(async ([log, server]) => {
         if (wanted.has(log) && placement.follows(log)) return;
         this.#servers.delete(log);
@@ -261,8 +273,9 @@ export class Stores {
     try {
       await server.begin();
     } catch (error) {
-      // Another learner may have begun it meanwhile.
-      if (!this.#isStopped && !server.isServed && this.#servers.get(server.node.log) === server)
+      // Another learner may have begun it meanwhile. And the copy of a store that moves here may take long, which is no failure.
+      const isMoving = !this.#ports.node.placement.owns(server.node.log);
+      if (!this.#isStopped && !isMoving && !server.isServed && this.#servers.get(server.node.log) === server)
         this.#fail(server, error);
       return;
     } finally {

@@ -93,7 +93,8 @@ describe('what is written is read again', () => {
   const members: ClusterMembers = {
     number: 3,
     configuration: 2,
-    members: [{ role: 'learner', id: 2, address: 'b:1', zone: 'b', isPinned: true }],
+    members: [{ role: 'learner', id: 2, address: 'b:1', zone: 'b', isPinned: true, group: 'large' }],
+    placements: [{ log: 'synod.machine.store.2', groups: ['default', 'large'] }],
     removed: [{ role: 'proposer', id: 1 }],
     leaderZone: 'b',
   };

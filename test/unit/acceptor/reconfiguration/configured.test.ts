@@ -12,6 +12,7 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 import { Acceptors, converse, ProposerRig } from '../../paxos/hearts.ts';
 import { accepted, classic, LOG, owner, votes, words } from '../../../support/paxos.ts';
 import { firstOf, nextOf } from '../../../support/configurations.ts';
+import { ungrouped } from '../../../support/placement.ts';
 
 describe('a proposer in a new configuration', () => {
   /** It leads the log, and has sent `v`. */
@@ -84,7 +85,13 @@ describe('a learner in a new configuration', () => {
       send: (_, asked) => (id = asked.id),
     });
     const empty = { replica: { progress: () => undefined }, followed: { requireUnstopped: () => undefined } };
-    const node = { ...empty, waiting: new Waiting(clock), missing: { isLost: () => false }, whyLate: () => '' };
+    const node = {
+      ...empty,
+      placement: ungrouped(),
+      waiting: new Waiting(clock),
+      missing: { isLost: () => false },
+      whyLate: () => '',
+    };
     const barrier = new Barrier(node as never, tips, clock);
     return {
       read: barrier.linearizable(LOG, Infinity, 1_000),

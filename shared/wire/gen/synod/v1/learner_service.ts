@@ -192,14 +192,12 @@ export interface LearnerServiceStatusResponse {
     | undefined;
   /** The proposers that it knows, and whether it is connected to them. Nothing is due on these links, so they have no times. */
   proposers: Link[];
-  /** Its group. `stores` has only the stores that are placed there, or move there. */
+  /** Its group. It serves only the stores that are placed there, or move there. */
   group: string;
   /** The newest list of members that it knows, with the placements of all stores. Absent: it has none yet. */
   members?:
     | MemberList
     | undefined;
-  /** Whether it has the setting `etcd.listen`. */
-  servesStores: boolean;
   /** `synod backup` or an operator has recorded that the cluster is meant to have a backup. */
   backupExpected: boolean;
 }
@@ -229,6 +227,24 @@ export interface StoreAddress {
     | undefined;
   /** The bytes that a running copy from another learner has brought so far. */
   copiedBytes: number;
+  /** Its group; during a move, also the group that it moves to. The learners of other groups report nothing else of it. */
+  groups: string[];
+  /** Absent while this learner has not loaded the store. */
+  use?: StoreUse | undefined;
+}
+
+/** How a store is used, as one learner sees it. */
+export interface StoreUse {
+  keys: number;
+  revision: number;
+  /** The bytes above which it takes no more. */
+  quota: number;
+  /** The alarms that are on, by etcd's names. */
+  alarms: string[];
+  /** Calls at this learner in each of the last few seconds. `refused` are the writes above the store's rate. */
+  writesPerSecond: number;
+  readsPerSecond: number;
+  refusedPerSecond: number;
 }
 
 export interface RememberedAcceptor {
@@ -1265,7 +1281,6 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     proposers: [],
     group: "",
     members: undefined,
-    servesStores: false,
     backupExpected: false,
   };
 }
@@ -1343,9 +1358,6 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     if (message.members !== undefined) {
       MemberList.encode(message.members, writer.uint32(202).fork()).join();
-    }
-    if (message.servesStores !== false) {
-      writer.uint32(208).bool(message.servesStores);
     }
     if (message.backupExpected !== false) {
       writer.uint32(240).bool(message.backupExpected);
@@ -1558,14 +1570,6 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
-          case 26: {
-            if (tag !== 208) {
-              break;
-            }
-
-            message.servesStores = reader.bool();
-            continue;
-          }
           case 30: {
             if (tag !== 240) {
               break;
@@ -1680,7 +1684,17 @@ export const ReportBackupResponse: MessageFns<ReportBackupResponse> = {
 };
 
 function createBaseStoreAddress(): StoreAddress {
-  return { number: 0, url: "", failure: "", isFull: false, name: "", bytes: undefined, copiedBytes: 0 };
+  return {
+    number: 0,
+    url: "",
+    failure: "",
+    isFull: false,
+    name: "",
+    bytes: undefined,
+    copiedBytes: 0,
+    groups: [],
+    use: undefined,
+  };
 }
 
 export const StoreAddress: MessageFns<StoreAddress> = {
@@ -1705,6 +1719,12 @@ export const StoreAddress: MessageFns<StoreAddress> = {
     }
     if (message.copiedBytes !== 0) {
       writer.uint32(56).uint64(message.copiedBytes);
+    }
+    for (const v of message.groups) {
+      writer.uint32(66).string(v!);
+    }
+    if (message.use !== undefined) {
+      StoreUse.encode(message.use, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -1776,6 +1796,134 @@ export const StoreAddress: MessageFns<StoreAddress> = {
             }
 
             message.copiedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.groups.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.use = StoreUse.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStoreUse(): StoreUse {
+  return { keys: 0, revision: 0, quota: 0, alarms: [], writesPerSecond: 0, readsPerSecond: 0, refusedPerSecond: 0 };
+}
+
+export const StoreUse: MessageFns<StoreUse> = {
+  encode(message: StoreUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keys !== 0) {
+      writer.uint32(8).uint64(message.keys);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    if (message.quota !== 0) {
+      writer.uint32(24).uint64(message.quota);
+    }
+    for (const v of message.alarms) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.writesPerSecond !== 0) {
+      writer.uint32(41).double(message.writesPerSecond);
+    }
+    if (message.readsPerSecond !== 0) {
+      writer.uint32(49).double(message.readsPerSecond);
+    }
+    if (message.refusedPerSecond !== 0) {
+      writer.uint32(57).double(message.refusedPerSecond);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoreUse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoreUse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.keys = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.quota = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.alarms.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.writesPerSecond = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.readsPerSecond = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.refusedPerSecond = reader.double();
             continue;
           }
         }

@@ -117,6 +117,9 @@ export interface Request {
     | //
     /** `user` has shown its password, and gets a token. This is the token's SHA-256; the log never holds the token itself. */
     { $case: "login"; value: Uint8Array }
+    | //
+    /** If login is off: switches it on, and gives the role root to the user of this name, who is added if need be. */
+    { $case: "own"; value: string }
     | undefined;
 }
 
@@ -424,6 +427,9 @@ export const Request: MessageFns<Request> = {
       case "login":
         writer.uint32(282).bytes(message.request.value);
         break;
+      case "own":
+        writer.uint32(290).string(message.request.value);
+        break;
     }
     return writer;
   },
@@ -728,6 +734,14 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "login", value: reader.bytes() };
             continue;
           }
+          case 36: {
+            if (tag !== 290) {
+              break;
+            }
+
+            message.request = { $case: "own", value: reader.string() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -810,6 +824,8 @@ export const Request: MessageFns<Request> = {
         ? { $case: "skipRevisions", value: SkipRevisions.fromJSON(object.skip_revisions) }
         : isSet(object.login)
         ? { $case: "login", value: bytesFromBase64(object.login) }
+        : isSet(object.own)
+        ? { $case: "own", value: globalThis.String(object.own) }
         : undefined,
     };
   },
@@ -887,6 +903,8 @@ export const Request: MessageFns<Request> = {
       obj.skip_revisions = SkipRevisions.toJSON(message.request.value);
     } else if (message.request?.$case === "login") {
       obj.login = base64FromBytes(message.request.value);
+    } else if (message.request?.$case === "own") {
+      obj.own = message.request.value;
     }
     return obj;
   },
@@ -1102,6 +1120,12 @@ export const Request: MessageFns<Request> = {
       case "login": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "login", value: object.request.value };
+        }
+        break;
+      }
+      case "own": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "own", value: object.request.value };
         }
         break;
       }

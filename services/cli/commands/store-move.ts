@@ -1,0 +1,96 @@
+/** `synodctl store move`: adds a group to a store, waits until that group serves it, and with `--finish` takes the old group away. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
+import type { StoreEntry } from '../../../shared/machine/stores.ts';
+import { groupsOf } from '../../../shared/membership/groups.ts';
+import { learnersIn } from '../../../shared/membership/member-list.ts';
+import { askLearners, listedBy } from '../../../shared/ops/store/served.ts';
+import type { Learner } from '../../../shared/ops/store/served.ts';
+import { storeRows } from '../../../shared/ops/store/rows.ts';
+import { bytesText, showLine } from '../../../shared/ops/text.ts';
+import { OK, withClient } from '../context.ts';
+import type { Context } from '../context.ts';
+import { place, requireGroup } from '../store/groups.ts';
+
+export interface MoveOptions {
+  readonly finish?: boolean;
+}
+
+export async function moveStore(
+  name: string,
+  to: string,
+  { finish = false }: MoveOptions,
+  context: Context,
+): Promise<number> {
+  const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
+  const store = [DEFAULT_STORE, ...stores].find((each) => each.name === name);
+  if (store === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
+  const [from = to, before] = groupsOf(await requireGroup(to, context), storeLog(store.number));
+  const list = await place(store, from === to ? [to] : [from, to], context);
+  const holders = learnersIn(list, to);
+  // A move is called off when its new group has failed, so that must not wait for anybody.
+  const isCalledOff = from === to && before !== undefined;
+  const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, holders, context);
+  if (from !== to && finish) await place(store, [to], context);
+  const isDone = from === to || finish;
+  const { out } = context.io;
+  if (context.json)
+    out(
+      JSON.stringify({ name, group: isDone ? to : from, movingTo: isDone ? null : to, ...(!isCalledOff && { urls }) }),
+    );
+  else if (isCalledOff) out(`store ${name} stays in group ${to}; its move to group ${before} is called off`);
+  else if (isDone) out(`store ${name} is in group ${to}: ${urls.join(',')}`);
+  else {
+    out(`store ${name} is also served by group ${to}: ${urls.join(',')}`);
+    out(`Send its clients there. Group ${from} serves it until you run synodctl store move ${name} ${to} --finish`);
+  }
+  return OK;
+}
+
+/** Resolves with the addresses once all these learners serve the store. A learner opens the port only when it has caught up. */
+async function waitUntilServed(
+  store: StoreEntry,
+  cluster: string,
+  holders: readonly number[],
+  context: Context,
+): Promise<string[]> {
+  const { signal, err } = context.io;
+  for (let said = ''; ; await sleep(DEFAULT_TIMING.roundMs, undefined, { signal })) {
+    const learners = (await askLearners(context, cluster, signal)).filter(({ isOther }) => isOther !== true);
+    const size = storeRows(learners).find(({ number }) => number === store.number)?.bytes ?? undefined;
+    const states = holders.map((id) => ({
+      id,
+      ...findState(
+        learners.find((each) => each.id === id),
+        store,
+        size,
+      ),
+    }));
+    const waits = states.flatMap(({ id, url, waitsFor }) => (url === '' ? `learner ${id} ${waitsFor}` : []));
+    if (waits.length === 0) return states.map(({ url }) => url);
+    const line = `${holders.length - waits.length} of ${holders.length} learners have caught up; ${waits.join('; ')}`;
+    if (line !== said) err(showLine((said = line)));
+  }
+}
+
+function findState(
+  learner: Learner | undefined,
+  store: StoreEntry,
+  size: number | undefined,
+): { url: string; waitsFor: string } {
+  if (learner === undefined)
+    return { url: '', waitsFor: 'does not answer, is not among the endpoints, or has no --etcd-listen' };
+  const {
+    url = '',
+    failure = '',
+    copiedBytes = 0,
+  } = learner.stores.find(({ number }) => number === store.number) ?? {};
+  if (failure !== '') return { url, waitsFor: `cannot serve it: ${failure}` };
+  if (learner.stopped.some(({ log }) => log === storeLog(store.number)))
+    return { url: '', waitsFor: 'has stopped its log: see synodctl status' };
+  const whole = size === undefined ? '' : ` of about ${bytesText(size)}`;
+  return { url, waitsFor: copiedBytes === 0 ? 'is catching up' : `has copied ${bytesText(copiedBytes)}${whole}` };
+}

@@ -1,0 +1,31 @@
+/** The metrics of a learner that have a series for each of its stores, with the labels `store` and `group`. */
+import type { Metrics } from '../../../../shared/process/telemetry/metrics.ts';
+import type { StoreServer } from './server.ts';
+
+/** A learner may hold 1,000 stores. The oldest have series of their own, and the others are added up under `OTHERS`. */
+const NAMED_MAX = 100;
+/** No store can have this name. */
+const OTHERS = '(others)';
+
+const SERIES: readonly (readonly [name: string, help: string, read: (server: StoreServer) => number | undefined])[] = [
+  ['keys', 'Keys of a store', ({ node }) => node.known?.live.index.keyCount],
+  ['bytes', 'Size of its keys and values, earlier revisions included', ({ node }) => node.known?.live.events.bytes],
+  ['quota_bytes', 'The size above which it takes no more', ({ quotaBytes }) => quotaBytes],
+  ['alarms', 'Its alarms that are on', ({ use }) => use?.alarms.length],
+  ['watches', 'Its open watches at this learner', ({ node }) => node.watches.length],
+  ['writes_total', 'Its writes at this learner', ({ traffic }) => traffic.totals.writes],
+  ['reads_total', 'Its reads at this learner', ({ traffic }) => traffic.totals.reads],
+  ['refused_total', 'Its writes that this learner has refused for their rate', ({ traffic }) => traffic.totals.refused],
+];
+
+export function exposeStores(metrics: Metrics, group: string, servers: () => Iterable<StoreServer>): void {
+  for (const [name, help, read] of SERIES)
+    metrics.seriesOf(name.endsWith('_total') ? 'counter' : 'gauge', `synod_learner_etcd_${name}`, help, () => {
+      const sums = new Map<string, number>();
+      for (const [at, server] of [...servers()].sort((a, b) => a.entry.number - b.entry.number).entries()) {
+        const store = at < NAMED_MAX ? server.entry.name : OTHERS;
+        sums.set(store, (sums.get(store) ?? 0) + (read(server) ?? 0));
+      }
+      return Array.from(sums, ([store, value]) => ({ labels: { store, group }, value }));
+    });
+}

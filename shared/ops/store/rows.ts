@@ -1,0 +1,85 @@
+/** Each store of a cluster in one row, from the statuses of its learners. `store list`, `status`, `top` and the console show these rows. */
+import { DEFAULT_GROUP, groupOf } from '../../membership/groups.ts';
+import { Role } from '../../wire/gen/synod/v1/common.ts';
+import type { LearnerServiceStatusResponse, StoreUse } from '../../wire/gen/synod/v1/learner_service.ts';
+import { answering } from '../member.ts';
+import type { Member } from '../member.ts';
+import { bytesText } from '../text.ts';
+
+export type StoresSaid = Pick<LearnerServiceStatusResponse, 'stores' | 'group' | 'members'>;
+
+/** A figure is null while no learner that answers has loaded the store. */
+export interface StoreRow {
+  readonly name: string;
+  readonly number: number;
+  readonly group: string;
+  readonly movingTo: string | null;
+  /** The listed learners of its group, running or not. */
+  readonly learners: readonly number[];
+  /** No learner of its group answers, or each that does has failed to serve it. */
+  readonly isUnserved: boolean;
+  readonly keys: number | null;
+  readonly bytes: number | null;
+  readonly quota: number | null;
+  readonly alarms: readonly string[];
+  /** The rates are sums over all learners. */
+  readonly writesPerSecond: number;
+  readonly readsPerSecond: number;
+  readonly refusedPerSecond: number;
+}
+
+/** In the order of their numbers. Learners may differ for a moment, so the one with the newest list of members says where a store is. */
+export function storeRows(learners: readonly StoresSaid[]): StoreRow[] {
+  const newestFirst = learners.toSorted((a, b) => (b.members?.number ?? 0) - (a.members?.number ?? 0));
+  const listed = newestFirst[0]?.members?.members.filter(({ role }) => role === Role.ROLE_LEARNER) ?? [];
+  const reports = newestFirst.flatMap((said) => said.stores.map((store) => ({ ...store, at: groupOf(said) })));
+  return Array.from(
+    Map.groupBy(reports, ({ number }) => number),
+    ([number, all]): StoreRow => {
+      const { name, groups } = all[0] as (typeof all)[number];
+      const [group = DEFAULT_GROUP, movingTo = null] = groups;
+      const [latest] = all
+        .filter(({ use }) => use !== undefined)
+        .sort((a, b) => (b.use?.revision ?? 0) - (a.use?.revision ?? 0));
+      const sum = (of: keyof StoreUse & `${string}PerSecond`): number =>
+        all.reduce((total, { use }) => total + (use?.[of] ?? 0), 0);
+      return {
+        ...{ name, number, group, movingTo },
+        learners: listed.flatMap((member) => (groupOf(member) === group ? member.id : [])),
+        isUnserved: all.every(({ at, url, failure }) => url === '' && (at !== group || failure !== '')),
+        keys: latest?.use?.keys ?? null,
+        bytes: latest?.bytes ?? null,
+        quota: latest?.use?.quota ?? null,
+        alarms: latest?.use?.alarms ?? [],
+        writesPerSecond: sum('writesPerSecond'),
+        readsPerSecond: sum('readsPerSecond'),
+        refusedPerSecond: sum('refusedPerSecond'),
+      };
+    },
+  ).sort((a, b) => a.number - b.number);
+}
+
+export function storeRowsOf(members: readonly Member[]): StoreRow[] {
+  return storeRows(answering('learner', members).map(({ said }) => said.status));
+}
+
+export const STORE_COLUMNS = ['store', 'group', 'keys', 'size/quota', 'writes/s', 'reads/s', 'alarms'] as const;
+
+/** The cells under `STORE_COLUMNS`. */
+export function storeCells(row: StoreRow): string[] {
+  const { name, group, movingTo, keys, bytes, quota, alarms, refusedPerSecond } = row;
+  const troubles = [
+    ...(row.isUnserved ? ['not served'] : []),
+    ...alarms,
+    ...(refusedPerSecond > 0 ? ['at its rate'] : []),
+  ];
+  return [
+    name,
+    movingTo === null ? group : `${group} → ${movingTo}`,
+    keys === null ? '–' : String(keys),
+    bytes === null || quota === null ? '–' : `${bytesText(bytes)}/${bytesText(quota)}`,
+    row.writesPerSecond.toFixed(0),
+    row.readsPerSecond.toFixed(0),
+    troubles.join(', ') || '–',
+  ];
+}
