@@ -71,7 +71,7 @@ test('a store moves under writes, with its history and leases, and the old group
   for (const id of [1, 2]) clients.add(id, connectToStore(addressOf(id)));
   await clients.waitForWrites();
   const endpoint = ['--endpoint', addressOf(1)];
-  const lease = (await run('kv', 'lease', 'grant', '1h', ...endpoint)).out.trim();
+  const lease = (await run('kv', 'lease', 'grant', '3600', '--json', ...endpoint)).out;
   const { header } = await call(
     addressOf(1),
     KVService.put,
@@ -97,14 +97,14 @@ test('a store moves under writes, with its history and leases, and the old group
   await clients.close();
   const old = RangeRequest.fromPartial({ key: utf8('old'), revision: BigInt(header.revision) });
   expect((await call(addressOf(4), KVService.range, old)).kvs).toMatchObject([{ value: '1' }]);
-  expect(await run('kv', 'lease', 'renew', lease)).toMatchObject({ code: 0 });
+  expect(await run('kv', 'lease', 'renew', JSON.parse(lease).id, '--once')).toMatchObject({ code: 0 });
 });
 
 test('a new leader of a store gets what it needs from the right group', async () => {
   for (const id of [1, 2]) await harness.cluster.restart('proposer', id);
   await harness.cluster.ready();
   expect(await run('kv', 'put', 'after', 'restart')).toMatchObject({ code: 0 });
-  const client = connect({ portBase: harness.cluster.portBase });
+  const client = connect({ proposers: harness.cluster.addresses('proposer') });
   harness.onStop(() => client.close());
   expect(await client.propose('plain', 'logs are everywhere')).toMatchObject({ slot: expect.any(Number) });
 });
@@ -117,10 +117,10 @@ test('status names the stores of a group that is down, and a move to that group 
   expect(out.replaceAll(/\s+/g, ' ')).toMatch(/STORE NOT SERVED.*default.*orders/);
   expect(await ctl('store', 'move', 'small', 'default')).toEqual([{ name: 'small', group: 'default', movingTo: null }]);
   expect((await run('learner', 'forget', '3')).err).toMatch(/fewer than|no learner/);
-  await harness.allBack();
 });
 
 test('a store moves back, and a deleted one leaves no placement', async () => {
+  await harness.allBack();
   await ctl('store', 'move', 'default', 'default', '--finish');
   expect((await run('kv', 'get', 'after', '--endpoint', addressOf(2))).out).toContain('restart');
   await ctl('store', 'delete', 'orders', '--yes');

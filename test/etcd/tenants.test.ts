@@ -1,4 +1,5 @@
 /** Goal: a tenant gets its own store, and nothing else of the cluster. Method: real processes with TLS, and certificates of each kind. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
@@ -26,7 +27,7 @@ function saved(name: string, pair: Pair): Files {
   const folder = join(harness.folder, '..', name);
   mkdirSync(folder);
   const files = { ca: operator.ca, cert: join(folder, 'tls.crt'), key: join(folder, 'tls.key') };
-  writeFileSync(files.cert, pair.cert);
+  writeFileSync(files.cert, pair.certificate);
   writeFileSync(files.key, pair.key);
   return files;
 }
@@ -35,8 +36,9 @@ function saved(name: string, pair: Pair): Files {
 async function outsider(name: string, user: string): Promise<{ client: Files; ca: string }> {
   const authority = await authorityOf(name);
   const [from, until] = [new Date(Date.now() - 3_600_000), new Date(Date.now() + 3_600_000)];
+  const signer = { certificate: new X509Certificate(authority.certificate), key: createPrivateKey(authority.key) };
   const content = { subject: [name, user], uri: 'urn:none', hosts: [], use: 'client', from, until } as const;
-  return { client: saved(name, await makePair(content, authority)), ca: saved(`${name}-ca`, authority).cert };
+  return { client: saved(name, await makePair(content, signer)), ca: saved(`${name}-ca`, authority).cert };
 }
 
 function page(who: Files, url: string): Promise<{ code: number; body: string }> {
@@ -60,7 +62,10 @@ beforeAll(async () => {
   [operator, app] = [filesFor(harness.folder, 'operator/admin'), filesFor(harness.folder, 'client/app')];
   const read = (file: string): string => readFileSync(join(harness.folder, 'tls', file), 'utf8');
   const issue = async (name: string) =>
-    saved(name, await rightPair({ cert: read('ca.crt'), key: read('ca.key') }, harness.cluster.id, `tenant/${name}`));
+    saved(
+      name,
+      await rightPair({ certificate: read('ca.crt'), key: read('ca.key') }, harness.cluster.id, `tenant/${name}`),
+    );
   [ann, bob] = [await issue('shop.ann'), await issue('blog.ann')];
   const own = await outsider('kubeadm', 'kube-apiserver-etcd-client');
   kube = own.client;

@@ -33,7 +33,7 @@ export async function moveStore(
   const holders = learnersIn(list, to);
   // A move is called off when its new group has failed, so that must not wait for anybody.
   const isCalledOff = from === to && before !== undefined;
-  const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, holders, context);
+  const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, from, holders, context);
   if (from !== to && finish) await place(store, [to], context);
   const isDone = from === to || finish;
   const { out } = context.io;
@@ -54,6 +54,7 @@ export async function moveStore(
 async function waitUntilServed(
   store: StoreEntry,
   cluster: string,
+  from: string,
   holders: readonly number[],
   context: Context,
 ): Promise<string[]> {
@@ -71,6 +72,7 @@ async function waitUntilServed(
     }));
     const waits = states.flatMap(({ id, url, waitsFor }) => (url === '' ? `learner ${id} ${waitsFor}` : []));
     if (waits.length === 0) return states.map(({ url }) => url);
+    if (!learners.some(({ group }) => group === from)) waits.push(`no learner of group ${from} answers`);
     const line = `${holders.length - waits.length} of ${holders.length} learners have caught up; ${waits.join('; ')}`;
     if (line !== said) err(showLine((said = line)));
   }

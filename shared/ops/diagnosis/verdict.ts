@@ -105,9 +105,10 @@ function findStoreOutage(members: readonly Member[], voters: Voters): Verdict | 
   const current = learners.filter((said) => voters.canChoose(heardBy(said, 'acceptor')));
   const full = current.flatMap(({ status }) => status.stores).filter(({ isFull }) => isFull);
   if (full.length > 0) return { code: 'stores-full', stores: [...new Set(full.map(({ name }) => name))].sort() };
-  const asked = ofRole('learner', members).map(({ id }) => id);
+  const answered = answering('learner', members).map(({ id }) => id);
+  const unasked = learners.flatMap((said) => heardBy(said, 'learner')).filter((id) => !answered.includes(id));
   const unserved = storeRows(learners.map(({ status }) => status))
-    .filter(({ isUnserved, learners: holders }) => isUnserved && holders.every((id) => asked.includes(id)))
+    .filter(({ isUnserved, learners: holders }) => isUnserved && !holders.some((id) => unasked.includes(id)))
     .map(({ name }) => name);
   return areAllKnown && unserved.length > 0 ? { code: 'stores-unserved', stores: unserved.sort() } : undefined;
 }
