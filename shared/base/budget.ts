@@ -4,7 +4,7 @@
  */
 import { assert } from './assert.ts';
 import type { Clock } from './clock.ts';
-import { FairQueue } from './fair-queue.ts';
+import { TenantQueue } from './tenant-queue.ts';
 import type { Log } from './log.ts';
 import { Shortage } from './shortage.ts';
 
@@ -52,7 +52,7 @@ export class Budget {
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #shortage: Shortage;
-  readonly #waiting = new FairQueue<Waiter>();
+  readonly #waiting = new TenantQueue<Waiter>();
   readonly #shares: Budget[] = [];
   #max: number;
   #used = 0;

@@ -1,9 +1,9 @@
 /**
  * Shares the one thread of a process (R14). Work gets a slice of each tick of the event loop, so that sockets and timers are served
- * between slices. What does not fit waits in its lane, where clients are served round robin.
+ * between slices. What does not fit waits in its lane, where tenants, and their clients, are served round robin.
  */
 import { messageOf } from './errors.ts';
-import { FairQueue } from './fair-queue.ts';
+import { TenantQueue } from './tenant-queue.ts';
 
 const LANES = ['member', 'client', 'background'] as const;
 export type Lane = (typeof LANES)[number];
@@ -22,10 +22,10 @@ const SLICE_MS = 10;
 
 export class Scheduler {
   readonly #ports: SchedulerPorts;
-  readonly #lanes: Record<Lane, FairQueue<() => void>> = {
-    member: new FairQueue(),
-    client: new FairQueue(),
-    background: new FairQueue(),
+  readonly #lanes: Record<Lane, TenantQueue<() => void>> = {
+    member: new TenantQueue(),
+    client: new TenantQueue(),
+    background: new TenantQueue(),
   };
   /** When the slice of this tick ends; undefined before its first work. */
   #endsAt: number | undefined;

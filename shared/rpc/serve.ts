@@ -55,6 +55,7 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   readonly limits?: Partial<LimitSettings>;
   /** Shared with the other servers of the process. Default: this one has the whole budget. */
   readonly admission?: Admission;
+  readonly tenant?: GrpcServerOptions['tenant'];
   /** Certificates. Default: no TLS. */
   readonly secured?: SecuredServer;
   readonly members?: NonNullable<GrpcServerOptions['members']>;
@@ -95,7 +96,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const { memory, timing } = admission;
   const pages = handler && new HttpServer({ log, memory, timing, routes: {}, otherwise: handler });
   const http = pages && { onHttp1: pages.take.bind(pages), onHttp2: handler };
-  const server = serverOf(options, ageMsMax, { routes, admission, ...http });
+  const server = serverOf(options, ageMsMax, { routes, admission, tenant: options.tenant, ...http });
   const basics = { log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
   const guard = new Guard({ ...basics, ...options, streamAgeMsMax: ageMsMax });
   const health = new Health();

@@ -79,7 +79,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   copy             instead: how long does an empty learner take to get the state of a log with --to commands?
   replace          instead: the gap in writes, and the throughput, while an acceptor that lost its disk is replaced
   backup           instead: puts with and without synod backup, and the restore of a large store; --only puts or restore
-  scale            instead: what more learners, acceptors and stores give and cost; --only learners, roles or stores
+  scale            instead: what more learners, acceptors, stores and groups give and cost; --only learners, roles, stores or groups
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   compare          instead: Synod beside a real etcd of three members, as Markdown and as a plot

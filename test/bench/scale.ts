@@ -14,8 +14,11 @@ import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { GETS, PUTS, putsOf, Store, underCalls, underWatches } from './scale-load.ts';
 import type { Caller, Measured, Timing } from './scale-load.ts';
+import { median } from './histogram.ts';
+import { timeQuietPuts } from './quiet-tenant.ts';
+import { cpuUsOf } from './resources.ts';
 import { Target } from './target.ts';
-import { unlessAborted } from './workers.ts';
+import { unlessAborted, wait } from './workers.ts';
 
 interface Run {
   readonly folder: string;
@@ -32,7 +35,7 @@ const CONNECTIONS = 5;
 /** Until V8 has optimised what runs for each call. */
 const FIRST: Timing = { warmUpSeconds: 2, seconds: 0.5 };
 
-const PARTS = { learners: learnersTable, roles: rolesTable, stores: storesTable };
+const PARTS = { learners: learnersTable, roles: rolesTable, stores: storesTable, groups: groupsTable };
 
 /** Gives tables in Markdown. Rejects if a call is refused, or an acknowledged write is not there exactly once. */
 export async function measureScale(
@@ -111,6 +114,81 @@ async function rolesTable(run: Run): Promise<string[]> {
   return markdown(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
 }
 
+/** The learners of the group `default` are the first three. */
+const GROUPS = ['default', 'default', 'default', 'other', 'other', 'other'];
+/** Puts in flight, and connections to each learner. */
+const FLOODS = [
+  { values: '256 B', calls: putsOf(256), inFlight: 1_000, connections: 30 },
+  { values: '10 KB', calls: putsOf(10_000), inFlight: 300, connections: 10 },
+] as const;
+type Flood = (typeof FLOODS)[number];
+/** The two floods take turns so often, and the median counts. */
+const ROUNDS = 3;
+
+/** The quiet store is the default one. One flooded store shares its learners, and the other has the second group to itself. */
+function groupsTable(run: Run): Promise<string[]> {
+  run.say('Two groups of three learners …');
+  return withCluster(run, { learners: GROUPS.length, groups: GROUPS }, async (cluster) => {
+    const create = (group: string): Promise<Store> =>
+      createStore(cluster, run.signal, `in-${group}`, '--group', group, '--quota', '32GiB');
+    const [near, far] = [await create('default'), await create('other')];
+    const address = defaultStore(cluster).addresses[0] as string;
+    const timing = { ...run.timing, warmUpSeconds: 1 };
+    const isNear = ({ role, id }: Member): boolean => role === 'learner' && GROUPS[id - 1] === 'default';
+    const isFar = (member: Member): boolean => member.role === 'learner' && !isNear(member);
+    for (const store of [near, far]) await underCalls(cluster, callersOf(store, IN_FLIGHT), PUTS, FIRST);
+    const aloneMs = await timeQuietPuts({ address, ...timing, warmUpSeconds: FIRST.warmUpSeconds });
+    const idleUs = await measureIdle(cluster, run.timing.seconds);
+    const flood = (store: Store, { calls, inFlight, connections }: Flood, seconds: number): Promise<Measured> =>
+      underCalls(cluster, callersOf(store, inFlight, connections), calls, { ...timing, seconds });
+    const quietMs = async (store: Store, load: Flood): Promise<number> =>
+      (await Promise.all([timeQuietPuts({ address, ...timing }), flood(store, load, timing.seconds + 1)]))[0];
+    // The processor times come first, because learners go on saving and collecting garbage after a flood of their own.
+    const costs: Measured[] = [];
+    for (const load of FLOODS) costs.push(await flood(far, load, 3 * timing.seconds));
+    const columns: Column[] = [];
+    for (const [at, load] of FLOODS.entries()) {
+      const { perSecond, each } = costs[at] as Measured;
+      const usPerPut = (isMeant: (member: Member) => boolean): number =>
+        each('cpuUs', isMeant) - idleUs(isMeant) / perSecond;
+      const rounds: (readonly [near: number, far: number])[] = [];
+      while (rounds.length < ROUNDS) rounds.push([await quietMs(near, load), await quietMs(far, load)]);
+      const [nearMs, farMs] = [median(rounds.map(([ms]) => ms)), median(rounds.map(([, ms]) => ms))];
+      columns.push([
+        ['puts a second', perSecond],
+        ['µs per put at a learner that holds the store', usPerPut(isFar) / 3],
+        ['… at one that does not', usPerPut(isNear) / 3],
+        ['… the second in % of the first', (100 * usPerPut(isNear)) / usPerPut(isFar)],
+        ['… at each acceptor', usPerPut(is('acceptor')) / 3],
+        ['… at the proposers together', usPerPut(is('proposer'))],
+        ['a quiet store’s median put, ms: without a flood', aloneMs],
+        ['… with the flood in the other group', farMs],
+        ['… with the flood in its own group', nearMs],
+        ['… the third divided by the second', nearMs / farMs],
+      ]);
+    }
+    return tableOf(
+      ['flood', ...FLOODS.map(({ values, inFlight }) => `${values}, ${figure(inFlight)} in flight`)],
+      columns,
+    );
+  });
+}
+
+/** Resolves with a function that gives the microseconds of processor time that some members use in an idle second. */
+async function measureIdle(
+  cluster: Cluster,
+  seconds: number,
+): Promise<(isMeant: (member: Member) => boolean) => number> {
+  const look = (): number[] => cluster.members.map(({ role, id }) => cpuUsOf(cluster.pid(role, id)));
+  // Saves, trimming and garbage collection go on for a while after a load.
+  await wait(10_000);
+  const before = look();
+  await wait(1_000 * seconds);
+  const used = look().map((us, at) => (us - (before[at] as number)) / seconds);
+  return (isMeant) =>
+    cluster.members.reduce((sum, member, at) => sum + (isMeant(member) ? (used[at] as number) : 0), 0);
+}
+
 /** Time limits for long distances, as docs/run/deploy.md advises. */
 const FAR = ['--round-timeout', '5s', '--peer-silence-min', '3s'];
 
@@ -165,13 +243,15 @@ async function storesTable(run: Run): Promise<string[]> {
 /** The default store and further ones, each with a leader. */
 async function createStores(cluster: Cluster, count: number, signal: AbortSignal): Promise<Store[]> {
   const stores = [defaultStore(cluster)];
-  while (stores.length < count) {
-    const created = await synodctl(cluster, signal, 'store', 'create', `store-${stores.length + 1}`);
-    stores.push(new Store((JSON.parse(created) as { urls: string[] }).urls.map((url) => new URL(url).host)));
-  }
+  while (stores.length < count) stores.push(await createStore(cluster, signal, `store-${stores.length + 1}`));
   const callers = stores.flatMap((store) => callersOf(store, 20, 1));
   await underCalls(cluster, callers, PUTS, FIRST);
   return stores;
+}
+
+async function createStore(cluster: Cluster, signal: AbortSignal, ...words: string[]): Promise<Store> {
+  const created = await synodctl(cluster, signal, 'store', 'create', ...words);
+  return new Store((JSON.parse(created) as { urls: string[] }).urls.map((url) => new URL(url).host));
 }
 
 /** Every message between roles is held by its sender, in order and without jitter. Those of clients are not. */

@@ -71,7 +71,7 @@ test('a store moves under writes, with its history and leases, and the old group
   for (const id of [1, 2]) clients.add(id, connectToStore(addressOf(id)));
   await clients.waitForWrites();
   const endpoint = ['--endpoint', addressOf(1)];
-  const lease = (await run('kv', 'lease', 'grant', '3600', '--json', ...endpoint)).out;
+  const lease = (await run('kv', 'lease', 'grant', '3600', ...endpoint)).out;
   const { header } = await call(
     addressOf(1),
     KVService.put,
@@ -97,7 +97,7 @@ test('a store moves under writes, with its history and leases, and the old group
   await clients.close();
   const old = RangeRequest.fromPartial({ key: utf8('old'), revision: BigInt(header.revision) });
   expect((await call(addressOf(4), KVService.range, old)).kvs).toMatchObject([{ value: '1' }]);
-  expect(await run('kv', 'lease', 'renew', JSON.parse(lease).id, '--once')).toMatchObject({ code: 0 });
+  expect(await run('kv', 'lease', 'renew', lease.trim())).toMatchObject({ code: 0 });
 });
 
 test('a new leader of a store gets what it needs from the right group', async () => {

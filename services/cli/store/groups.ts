@@ -1,9 +1,11 @@
 /** Places stores in groups of learners (R19). The placements are part of the list of members, which the acceptors choose. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import type { StoreEntry } from '../../../shared/machine/stores.ts';
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
-import { listGroups } from '../../../shared/membership/member-list.ts';
+import { groupOfLearner, listGroups } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { acceptorsOf } from '../../../shared/ops/configuration/operator.ts';
 import { askLearners } from '../../../shared/ops/store/served.ts';
@@ -12,7 +14,16 @@ import type { Context } from '../context.ts';
 
 /** Returns the list of members. Throws NOT_FOUND unless it has a learner in this group. */
 export async function requireGroup(group: string, context: Context): Promise<ClusterMembers> {
-  const { members } = await acceptorsOf(context, context.io.signal).look();
+  const { signal } = context.io;
+  const acceptors = acceptorsOf(context, signal);
+  const running = (await askLearners(context, '', signal)).filter((learner) => learner.group === group);
+  let { members } = await acceptors.look();
+  // The acceptors enter the group of a learner a second or two after it has connected.
+  const isBehind = (): boolean => running.some(({ id }) => groupOfLearner(members, id) !== group);
+  for (const end = performance.now() + context.timeoutMs; isBehind() && performance.now() < end;) {
+    await sleep(DEFAULT_TIMING.roundMs, undefined, { signal });
+    ({ members } = await acceptors.look());
+  }
   const groups = listGroups(members);
   if (groups.includes(group)) return members;
   throw new SynodError(

@@ -1,5 +1,6 @@
 /** One store at this learner: its state as it is applied here, the way of changes into its log, and its reads and watches. */
 import { SynodError } from '../../../shared/base/errors.ts';
+import { clientOf } from '../../../shared/base/tenant-queue.ts';
 import type { Outcome, Result } from '../../../shared/kv/apply.ts';
 import { encodeCommand } from '../../../shared/kv/command.ts';
 import type { EncodedRequest, Request } from '../../../shared/kv/command.ts';
@@ -81,11 +82,17 @@ export class StoreNode {
   /** `id` is this learner's number. */
   constructor(log: string, id: number, ports: StoreNodePorts) {
     [this.log, this.id, this.ports] = [log, id, ports];
-    this.reads = new Reads(this, ports);
+    this.reads = new Reads(this, { ...ports, tenant: log });
     this.logins = new Logins(ports.clock);
     const view = <T>(read: (state: StoreState) => T): T => this.view(read);
     const attend = (): (() => void) => ports.learner.waiting.attend(log);
-    this.watches = new Watches({ name: log, scheduler: ports.scheduler, answers: ports.answers, view, attend });
+    this.watches = new Watches({
+      name: clientOf(log, 'watches'),
+      scheduler: ports.scheduler,
+      answers: ports.answers,
+      view,
+      attend,
+    });
   }
 
   start(): void {

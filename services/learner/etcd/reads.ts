@@ -15,6 +15,7 @@ import type { StoreState } from '../../../shared/kv/state.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { Pieces } from '../../../shared/wire/calls.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
+import { clientOf } from '../../../shared/base/tenant-queue.ts';
 import { cancelled } from './errors.ts';
 
 export interface ReadPorts {
@@ -23,6 +24,8 @@ export interface ReadPorts {
   readonly scheduler: Scheduler;
   /** For the keys that reads hold: to sort them, or in lists of leases. */
   readonly answers: Budget;
+  /** The tenant for which reads wait. */
+  readonly tenant?: string;
 }
 
 interface Store {
@@ -56,7 +59,9 @@ export class Reads {
   run<T>(call: Call, work: Work<T>): Promise<Sendable<T>> {
     const { scheduler, answers } = this.#ports;
     if (scheduler.hasTime('client') && !answers.isFull) return this.runNow(call, work);
-    return answerWhenItFits(this.#ports, call.source, () => this.runNow(call, work)).then((answer) => answer);
+    return answerWhenItFits(this.#ports, clientOf(this.#ports.tenant, call.source), () => this.runNow(call, work)).then(
+      (answer) => answer,
+    );
   }
 
   /** Takes the first steps before it returns. `state` is given by a caller that reads in the middle of applying. */
@@ -124,9 +129,9 @@ export class Read {
 
   /** Works in the scheduler until `items` yields something other than undefined, or ends. */
   async next<Item, T>(items: Iterator<Item | undefined, T>): Promise<IteratorResult<Item & {}, T>> {
-    const { scheduler, clock, timing } = this.#ports;
+    const { scheduler, clock, timing, tenant } = this.#ports;
     this.#cancelIdle?.();
-    const step = await scheduler.run('client', this.#call.source, this.#untilItem(items));
+    const step = await scheduler.run('client', clientOf(tenant, this.#call.source), this.#untilItem(items));
     const idle = (): void =>
       this.close(new SynodError('UNAVAILABLE', `the client has taken nothing of this answer for ${timing.idleMs} ms`));
     if (this.#permits.length > 0) this.#cancelIdle = clock.after(timing.idleMs, idle);

@@ -22,6 +22,7 @@ import type { RequestHub } from './requests.ts';
 import { ResponseHeaders, STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import { Sending } from './sending.ts';
+import { clientOf } from '../../base/tenant-queue.ts';
 import { linger, namesThisHost, peerOf } from './socket.ts';
 import type { Permit } from '../../base/budget.ts';
 
@@ -44,6 +45,8 @@ export class Connection implements Carrier {
   readonly peer: string;
   readonly identity: unknown;
   readonly #hub: Hub;
+  /** Its name for the scheduler. */
+  readonly #client: string;
   readonly #socket: Socket;
   readonly #frames: FrameReader;
   readonly #headers = new ResponseHeaders();
@@ -70,6 +73,7 @@ export class Connection implements Carrier {
     this.identity = identity;
     this.#socket = socket;
     this.peer = peerOf(socket);
+    this.#client = clientOf(hub.tenant, this.peer);
     const { limits } = hub;
     const now = performance.now();
     [this.#began, this.#busyAt] = [now, now];
@@ -137,7 +141,7 @@ export class Connection implements Carrier {
   }
 
   #schedule(work: () => void): void {
-    this.#hub.admission.scheduler.do(this.#requests.isMember ? 'member' : 'client', this.peer, work);
+    this.#hub.admission.scheduler.do(this.#requests.isMember ? 'member' : 'client', this.#client, work);
   }
 
   #read(chunk: Buffer): boolean {

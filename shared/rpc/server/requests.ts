@@ -1,6 +1,7 @@
 /** The calls of one connection, as far as its caller sends: from header blocks and data to whole requests, within the windows. */
 import { BusyMap } from '../../base/busy-map.ts';
 import type { Permit } from '../../base/budget.ts';
+import { clientOf } from '../../base/tenant-queue.ts';
 import type { Admission } from './admission.ts';
 import { Call } from './call.ts';
 import type { CallListener, Carrier, Route } from './call.ts';
@@ -26,6 +27,8 @@ export interface RequestHub {
   /** Takes what is no gRPC. */
   readonly openHttp: (call: Call) => CallListener;
   readonly admission: Admission;
+  /** The tenant for which its connections wait, for memory and for the thread. */
+  readonly tenant?: string | undefined;
   /** What the status of a call says that no handler has seen. */
   readonly refusalFields: Fields;
   /** The status of a request for which there is no memory. */
@@ -279,9 +282,10 @@ export class Requests {
     }
     const heldBytes = overhead + Math.min(length, call.reader.bytes + call.receiveWindow);
     // A stream is never refused for a message: earlier ones have had their effects, and its window holds it back.
-    if (!isStream && !admission.mayWait(call.peer, heldBytes)) return this.#refuseForMemory(call);
+    const client = clientOf(this.#hub.tenant, call.peer);
+    if (!isStream && !admission.mayWait(client, heldBytes)) return this.#refuseForMemory(call);
     call.admission = 'waiting';
-    call.giveUp = admission.wait(call.peer, bytes, heldBytes, (permit) => this.#onAdmitted(call, permit));
+    call.giveUp = admission.wait(client, bytes, heldBytes, (permit) => this.#onAdmitted(call, permit));
     this.#hub.expireAt(this.#waitsUntil(call));
   }
 

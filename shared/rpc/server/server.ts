@@ -44,6 +44,8 @@ export interface GrpcServerOptions {
   readonly onHttp2?: Handler;
   /** Shared with the other servers of the process. Default: this one has the whole budget. */
   readonly admission?: Admission;
+  /** All connections of this server share the turns of this tenant. Default: those of no tenant. */
+  readonly tenant?: string | undefined;
   /** The status of a request for which there is no memory. */
   readonly overloaded?: CallStatus;
   /** Default: nothing is logged. */
@@ -110,6 +112,7 @@ export class GrpcServer {
         return exchange;
       },
       admission,
+      tenant: options.tenant,
       refusalFields,
       overloaded: options.overloaded ?? {
         code: STATUS.resourceExhausted,

@@ -5,6 +5,7 @@
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { marksIn } from '../../../../shared/base/json-marks.ts';
 import type { Scheduler, Steps } from '../../../../shared/base/scheduler.ts';
+import { clientOf } from '../../../../shared/base/tenant-queue.ts';
 import { sourceOf } from '../../../../shared/rpc/guard.ts';
 import type { Caller } from '../../../../shared/wire/codec/header.ts';
 import { MaintenanceService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -39,12 +40,13 @@ export function gateway(
   pages: Pages,
   admit: (call: CallHead) => Caller | undefined,
   scheduler: Scheduler,
+  tenant?: string,
 ): Handler {
   /** Whose work a call is. */
   const sourceFor = ({ peer, identity }: Exchange, path: string): string => {
     const head = { path, peer, metadata: () => undefined, identity };
     try {
-      return sourceOf(head, admit(head));
+      return clientOf(tenant, sourceOf(head, admit(head)));
     } catch (error) {
       throw error instanceof SynodError ? new Forbidden(error) : error;
     }

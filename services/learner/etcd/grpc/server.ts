@@ -225,7 +225,7 @@ export class StoreServer {
     serving: Pick<ServeOptions, 'services' | 'setting'>,
   ): Promise<RunningServer[]> {
     const { host } = this.#ports;
-    const callCounts = this.#callCounts;
+    const [callCounts, tenant] = [this.#callCounts, this.node.log];
     const pages = pagesOf(
       this.#store,
       withEtcdSeries(host.metrics, this.#store, this.#status, callCounts, !isPrivate(this.#entry)),
@@ -236,8 +236,8 @@ export class StoreServer {
       for (const at of listen) {
         const door = host.storeDoors.at(at, privately);
         const http: ServeOptions['http'] = (routes) =>
-          gateway(routes, pages, (call) => door.admit(call, STORE_RIGHTS), host.scheduler);
-        servers.push(await host.serveClients(door, { ...serving, http, callCounts, rights: STORE_RIGHTS }));
+          gateway(routes, pages, (call) => door.admit(call, STORE_RIGHTS), host.scheduler, tenant);
+        servers.push(await host.serveClients(door, { ...serving, http, callCounts, tenant, rights: STORE_RIGHTS }));
       }
       return servers;
     } catch (error) {

@@ -1,0 +1,41 @@
+/** A queue that serves tenants round robin, and the clients of each tenant in the same way. So a tenant gains nothing by having many clients. */
+import { FairQueue } from './fair-queue.ts';
+
+/** No name of a tenant has this character. */
+const SEPARATOR = '\n';
+
+/** The name under which a client of a tenant waits. All clients without one count as a single tenant. */
+export function clientOf(tenant: string | undefined, client: string): string {
+  return tenant === undefined ? client : tenant + SEPARATOR + client;
+}
+
+export class TenantQueue<T> {
+  /** The tenant that is served next comes first. None is empty. */
+  readonly #byTenant = new Map<string, FairQueue<T>>();
+  #length = 0;
+
+  get length(): number {
+    return this.#length;
+  }
+
+  push(client: string | undefined, item: T): void {
+    const tenant = client?.slice(0, client.indexOf(SEPARATOR) + 1) ?? '';
+    this.#byTenant.getOrInsertComputed(tenant, () => new FairQueue()).push(client, item);
+    this.#length++;
+  }
+
+  /** The next item, which stays in the queue. */
+  peek(): T | undefined {
+    return this.#byTenant.values().next().value?.peek();
+  }
+
+  /** Takes that item. Its tenant goes to the end of the line. */
+  shift(): T | undefined {
+    const [tenant, own] = this.#byTenant.entries().next().value ?? [];
+    if (tenant === undefined || own === undefined) return undefined;
+    this.#byTenant.delete(tenant);
+    if (own.length > 1) this.#byTenant.set(tenant, own);
+    this.#length--;
+    return own.shift();
+  }
+}
