@@ -3,7 +3,7 @@
  * between slices. What does not fit waits in its lane, where tenants, and their clients, are served round robin.
  */
 import { messageOf } from './errors.ts';
-import { TenantQueue } from './tenant-queue.ts';
+import { tenantOf, TenantQueue } from './tenant-queue.ts';
 
 const LANES = ['member', 'client', 'background'] as const;
 export type Lane = (typeof LANES)[number];
@@ -19,6 +19,8 @@ export interface SchedulerPorts {
 }
 
 const SLICE_MS = 10;
+/** At most this many pieces of work go first in one tick, because each of 1,000 stores may have one. */
+const FIRST_MAX = 8;
 
 export class Scheduler {
   readonly #ports: SchedulerPorts;
@@ -29,6 +31,11 @@ export class Scheduler {
   };
   /** When the slice of this tick ends; undefined before its first work. */
   #endsAt: number | undefined;
+  /** The callbacks of `soon`. A process that has never called it has none, and plans no tick for them. */
+  #soon: (() => void)[] | undefined;
+  #isSoonPlanned = false;
+  /** The lanes and tenants that have gone first in this tick. */
+  readonly #wentFirst = new Set<string>();
 
   constructor(ports: SchedulerPorts) {
     this.#ports = ports;
@@ -45,7 +52,7 @@ export class Scheduler {
 
   /** Does short work at once, or in a later tick. The work of one client in one lane keeps its order. */
   do(lane: Lane, client: string, work: () => void): void {
-    if (this.hasTime(lane)) work();
+    if (this.hasTime(lane) || this.#goesFirst(lane, client)) work();
     else this.#lanes[lane].push(client, work);
   }
 
@@ -67,9 +74,37 @@ export class Scheduler {
     });
   }
 
+  /** Calls back after the sockets that are being read, and before the next slice of waiting work. */
+  soon(callback: () => void): void {
+    (this.#soon ??= []).push(callback);
+    this.#planSoon();
+  }
+
+  #planSoon(): void {
+    if (this.#soon === undefined || this.#isSoonPlanned) return;
+    this.#isSoonPlanned = true;
+    this.#ports.nextTick(this.#runSoon);
+  }
+
+  /** It is a callback of its own, so that what it sends leaves before the slice begins. */
+  readonly #runSoon = (): void => {
+    this.#isSoonPlanned = false;
+    for (const callback of this.#soon?.splice(0) ?? []) callback();
+  };
+
   /** Calls back after all that follows from the present work, its promises included. */
   afterTick(callback: () => void): void {
     this.#ports.nextTick(callback);
+  }
+
+  /**
+   * A tenant with nothing waiting gets one piece of work done at once in each tick, as a sparse flow does in fq_codel. Otherwise every
+   * step of a quiet store's request would wait for a slice of a busy one.
+   */
+  #goesFirst(lane: Lane, client: string): boolean {
+    const tenant = tenantOf(client);
+    if (tenant === '' || this.#lanes[lane].has(tenant) || this.#wentFirst.has(lane + tenant)) return false;
+    return this.#wentFirst.add(lane + tenant).size <= FIRST_MAX;
   }
 
   /** The first look in a tick begins its slice, and plans the next tick. */
@@ -77,6 +112,7 @@ export class Scheduler {
     const now = this.#ports.now();
     if (this.#endsAt === undefined) {
       this.#endsAt = now + SLICE_MS;
+      this.#planSoon();
       this.#ports.nextTick(this.#tick);
     }
     return now >= this.#endsAt;
@@ -84,6 +120,7 @@ export class Scheduler {
 
   readonly #tick = (): void => {
     this.#endsAt = undefined;
+    this.#wentFirst.clear();
     for (const lane of LANES) {
       const waiting = this.#lanes[lane];
       // Each lane gets one piece of work even if higher ones have used up the slice, so that none starves.

@@ -9,6 +9,11 @@ export function clientOf(tenant: string | undefined, client: string): string {
   return tenant === undefined ? client : tenant + SEPARATOR + client;
 }
 
+/** Empty for a client without a tenant. */
+export function tenantOf(client: string | undefined): string {
+  return client?.slice(0, client.indexOf(SEPARATOR) + 1) ?? '';
+}
+
 export class TenantQueue<T> {
   /** The tenant that is served next comes first. None is empty. */
   readonly #byTenant = new Map<string, FairQueue<T>>();
@@ -18,9 +23,13 @@ export class TenantQueue<T> {
     return this.#length;
   }
 
+  /** Whether anything of this tenant waits. */
+  has(tenant: string): boolean {
+    return this.#byTenant.has(tenant);
+  }
+
   push(client: string | undefined, item: T): void {
-    const tenant = client?.slice(0, client.indexOf(SEPARATOR) + 1) ?? '';
-    this.#byTenant.getOrInsertComputed(tenant, () => new FairQueue()).push(client, item);
+    this.#byTenant.getOrInsertComputed(tenantOf(client), () => new FairQueue()).push(client, item);
     this.#length++;
   }
 

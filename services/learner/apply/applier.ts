@@ -6,6 +6,8 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { clientOf } from '../../../shared/base/tenant-queue.ts';
+import { isStoreLog } from '../../../shared/machine/stores.ts';
 import type { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import type { ToLearner, Votes } from '../../../shared/paxos/messages.ts';
@@ -192,8 +194,7 @@ export class Applier {
     const { work } = log;
     if (work === undefined || work.isScheduled || this.#isStopped || this.#waitsForMemory(log)) return;
     work.isScheduled = true;
-    // The scheduler sees two clients, so that thousands of logs of one kind do not delay one of the other.
-    this.#ports.scheduler.do(laneOf(work), log.name.startsWith(RESERVED_LOG_PREFIX) ? 'machines' : 'plain logs', () => {
+    this.#ports.scheduler.do(laneOf(work), clientFor(log), () => {
       try {
         if (!this.#isStopped) this.#apply(log, work);
       } catch (error) {
@@ -327,6 +328,12 @@ export class Applier {
     const logs = backlog.isFull ? [...machine.names()] : Array.from(this.#busy, ({ name }) => name);
     return logs.filter((log) => !backlog.hasRoomFor(log));
   }
+}
+
+/** Each store is a tenant. The other logs are two clients, so that thousands of one kind do not delay one of the other. */
+function clientFor({ name }: FollowedLog): string {
+  if (isStoreLog(name)) return clientOf(name, 'log');
+  return name.startsWith(RESERVED_LOG_PREFIX) ? 'machines' : 'plain logs';
 }
 
 /** A long command shares its time with clients, because it may never end. */

@@ -415,7 +415,7 @@ class LearnerProcess implements RunningLearner {
         proposers: this.#proposers,
         newKey: () => randomBytes(CLIENT_KEY_BYTES),
         soon: (callback) => {
-          setImmediate(guarded(callback));
+          host.scheduler.soon(guarded(callback));
         },
         toAcceptor: (acceptor, message) => this.#acceptors.send(acceptor, message),
         toLearner: (learner, comparisons) => {

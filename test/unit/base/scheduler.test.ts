@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Scheduler } from '../../../shared/base/scheduler.ts';
+import { clientOf } from '../../../shared/base/tenant-queue.ts';
 
 /** Each piece of work takes 4 ms, so three fill a slice. */
 function setUp() {
@@ -47,4 +48,29 @@ test('what long work throws rejects it', async () => {
     throw new Error('broken');
   }
   await expect(setUp().scheduler.run('client', 'a', broken())).rejects.toThrow('broken');
+});
+
+test('a tenant with many clients gets no more turns than one with a single client', () => {
+  const { scheduler, work, tick } = setUp();
+  for (let client = 0; client < 10; client++)
+    scheduler.do('client', clientOf('flood', `${client}`), work(`f${client}`));
+  for (const name of ['q1', 'q2', 'q3']) scheduler.do('client', clientOf('quiet', ''), work(name));
+  expect([tick(), tick()]).toEqual(['f4 q2 f5', 'q3 f6 f7']);
+});
+
+test('a tenant with nothing waiting goes first once in a tick, and only a few of many do', () => {
+  const { scheduler, work, done } = setUp();
+  for (const name of ['a', 'b', 'c', 'waits']) scheduler.do('client', '', work(name));
+  for (let tenant = 0; tenant < 20; tenant++)
+    for (const name of ['first', 'second']) scheduler.do('client', clientOf(`${tenant}`, ''), work(name));
+  expect(done).toEqual(['a', 'b', 'c', ...Array(8).fill('first')]);
+});
+
+test('what is to be done soon does not wait for the next slice', () => {
+  const { scheduler, work, tick } = setUp();
+  scheduler.soon(work('earlier'));
+  tick();
+  for (const name of ['a', 'b', 'c', 'waits']) scheduler.do('client', '', work(name));
+  scheduler.soon(work('soon'));
+  expect([tick(), tick()]).toEqual(['soon', 'waits']);
 });

@@ -92,7 +92,7 @@ export class StoreServer {
       answers: host.memory.answers,
       unixMs: Date.now,
       soon: (callback) => {
-        setImmediate(callback);
+        host.scheduler.soon(callback);
       },
       others: () => this.#otherHolders(),
       recent: host.tracer.recent,
