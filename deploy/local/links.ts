@@ -32,6 +32,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   R16: ['shared/replica/check.ts', 'function* checkLog('],
   R17: [ACCEPTOR, '// R17: this also ends what was postponed', 'this.#isClosed'],
   R18: ['services/acceptor/members/removal.ts', 'export function excuse('],
+  R19: ['services/learner/placement.ts', '  #isHeldElsewhere(log: string'],
   'ballot-order': ['shared/paxos/ballot.ts', 'function compareBallots('],
   'next-round': ['shared/paxos/proposer/rounds.ts', 'next(log: string, above: number)'],
   promise: [ACCEPTOR, '#onPrepare(event: FromProposer'],

@@ -1,6 +1,10 @@
 /** All metrics of all roles, by the very registries that the roles fill. */
 import { acceptorMetrics, callMetrics } from '../../services/acceptor/metrics.ts';
 import { LearnerMetrics } from '../../services/learner/metrics.ts';
+import type { StoreServer } from '../../services/learner/etcd/grpc/server.ts';
+import { exposeStores } from '../../services/learner/etcd/grpc/store-metrics.ts';
+import { DEFAULT_STORE } from '../../shared/machine/stores.ts';
+import { DEFAULT_GROUP } from '../../shared/membership/groups.ts';
 import { proposerMetrics } from '../../services/proposer/metrics.ts';
 import { exposeProcess } from '../../shared/rpc/admin.ts';
 import { realClock } from '../../shared/process/clock.ts';
@@ -43,7 +47,11 @@ async function scrapeOf(role: Role): Promise<string> {
     callMetrics(metrics);
   } else if (role === 'proposer')
     proposerMetrics(metrics, [1]).gauges(zero as Parameters<ReturnType<typeof proposerMetrics>['gauges']>[0]);
-  else new LearnerMetrics(metrics, [1], zero as ConstructorParameters<typeof LearnerMetrics>[2]);
+  else {
+    new LearnerMetrics(metrics, [1], zero as ConstructorParameters<typeof LearnerMetrics>[2]);
+    const store = { entry: DEFAULT_STORE, node: {}, traffic: { totals: {} } } as StoreServer;
+    exposeStores(metrics, DEFAULT_GROUP, () => [store]);
+  }
   const self = { cluster: '', configuration: '', role, id: 1, incarnation: undefined } as const;
   const log = createLogger({ role, id: 1, level: 'silent' });
   new Tracing({ self, log, metrics });

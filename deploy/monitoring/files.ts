@@ -9,12 +9,13 @@ import { cluster } from './grafana/cluster.ts';
 import { fast } from './grafana/fast.ts';
 import { learner } from './grafana/learner.ts';
 import { proposer } from './grafana/proposer.ts';
+import { stores } from './grafana/stores.ts';
 import { prometheusConfig } from './prometheus/config.ts';
 import { readRules } from './rules.ts';
 import { layout } from '../../services/local/layout.ts';
 
 /** The dashboards by their file, the one to open first at the top. */
-export const DASHBOARDS = { cluster, proposer, acceptor, learner, fast } as const;
+export const DASHBOARDS = { cluster, proposer, acceptor, learner, stores, fast } as const;
 
 const FOLDER = 'deploy/monitoring';
 

@@ -23,6 +23,7 @@ configMapGenerator:
       - grafana/dashboards/synod-proposer.json
       - grafana/dashboards/synod-acceptor.json
       - grafana/dashboards/synod-learner.json
+      - grafana/dashboards/synod-stores.json
       - grafana/dashboards/synod-fast.json
     options:
       labels:

@@ -631,6 +631,7 @@ function certCommands(program: Command, add: Add, io: Io, done: (code: number) =
     'synodctl cert issue acceptor/3 --dir certs',
     'synodctl cert issue acceptor/4 --dir certs --hosts acceptor-4.example.com,10.0.0.14',
     'synodctl cert issue operator/ann client/shop reader/prometheus --dir certs --days 90',
+    'synodctl cert issue tenant/shop.ann --dir certs',
   ])
     .option('--dir <dir>', 'the folder of the authority, or of synodctl init; each name gets a folder with its files')
     .option(

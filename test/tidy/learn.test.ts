@@ -142,7 +142,7 @@ describe('the rules in docs/learn', () => {
   ].map(([, title = '']) => title);
 
   test('are those of docs/internals/rules.md, by number and by name', () => {
-    expect(titles).toHaveLength(18);
+    expect(titles).toHaveLength(19);
     const listed = (path: string): string[] =>
       [...textOf(ROOT, path).matchAll(/^\| \[(R\d+)\]( · [^|]*\S) +\|/gm)].map(
         ([, rule = '', name = '']) => rule + name,

@@ -155,40 +155,10 @@ const STORE: Row = {
   ],
 };
 
-const ETCD: Row = {
-  title: 'Clients of etcd',
-  panels: [
-    lines({
-      title: 'Size of the fullest store',
-      help: 'Earlier revisions count until they are compacted: by a client, or by store.keep.time and store.keep.revisions. At its quota, a store takes no more.',
-      queries: [
-        [`synod_learner_kv_bytes{${MEMBER}}`, '{{id}}'],
-        [`max(synod_learner_kv_bytes_max{${MEMBER}})`, 'quota'],
-      ],
-      unit: 'bytes',
-    }),
-    lines({
-      title: 'Changes',
-      help: 'Revisions a second. Each change is one, and so is a transaction with many changes.',
-      queries: [[`deriv(synod_learner_kv_revision{${MEMBER}}[1m])`, '{{id}}']],
-      unit: 'short',
-    }),
-    lines({
-      title: 'Watches',
-      help: 'Open watches, and those that have not had all changes yet because they began in the past or their clients read slowly.',
-      queries: [
-        [`synod_learner_kv_watches{${MEMBER}}`, '{{id}} open'],
-        [`synod_learner_kv_watches_behind{${MEMBER}}`, '{{id}} behind'],
-      ],
-      unit: 'short',
-    }),
-  ],
-};
-
 export const learner = dashboard({
   uid: 'learner',
   title: 'Synod / Learner',
   description: 'Do learners keep up and agree? What do readers get? How are the disks?',
   members: 'synod_learner_ready',
-  rows: [STATE, KEEPS_UP, READERS, STORE, ETCD, processRow('learner')],
+  rows: [STATE, KEEPS_UP, READERS, STORE, processRow('learner')],
 });

@@ -20,7 +20,7 @@ import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
 import { laterOf, numberOf, waitingStandbys } from '../../../shared/ops/later.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
-import { STORE_COLUMNS, storeCells, storeRowsOf } from '../../../shared/ops/store/rows.ts';
+import { STORE_COLUMNS, storeCells, storeRowsOf, troubledFirst } from '../../../shared/ops/store/rows.ts';
 import type { StoreRow } from '../../../shared/ops/store/rows.ts';
 import { isAboutBackup } from '../../../shared/ops/diagnosis/backup.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
@@ -357,11 +357,9 @@ function quorumLines(rows: readonly MemberRow[]): string[] {
   );
 }
 
-/** The stores with an alarm come first, so that the limit does not hide them. */
 function printStores(sheet: Sheet, stores: readonly StoreRow[], most: number): void {
   if (stores.length === 0) return;
-  const isWell = ({ isUnserved, alarms }: StoreRow): number => Number(!isUnserved && alarms.length === 0);
-  const shown = stores.toSorted((a, b) => isWell(a) - isWell(b)).slice(0, most);
+  const shown = troubledFirst(stores).slice(0, most);
   sheet.say('');
   sheet.table(
     STORE_COLUMNS,

@@ -110,6 +110,21 @@ export interface Backup {
   readonly spans: Some<{ readonly fromMs: number; readonly toMs: number }>;
 }
 
+/** A figure is null while no learner that answers has loaded the store. */
+export interface StoreLine {
+  readonly name: string;
+  readonly group: string;
+  readonly movingTo: string | null;
+  readonly isUnserved: boolean;
+  readonly keys: number | null;
+  readonly bytes: number | null;
+  readonly quota: number | null;
+  readonly alarms: readonly string[];
+  readonly writesPerSecond: number;
+  readonly readsPerSecond: number;
+  readonly refusedPerSecond: number;
+}
+
 /** The first of a list, and how many there are. */
 export interface Some<T> {
   readonly shown: readonly T[];
@@ -127,6 +142,8 @@ export interface Overview {
   readonly hearings: readonly Hearing[];
   readonly logs: Some<LogLine>;
   readonly waits: Some<Wait>;
+  /** Those with a problem come first. A recording has none. */
+  readonly stores?: Some<StoreLine>;
   /** Undefined: no learner that answers knows of one. */
   readonly backup?: Backup | undefined;
   /** Of a recording: its first and its last event. */

@@ -11,11 +11,10 @@ import { ChangesServiceService } from '../../../shared/wire/gen-store/synod/stor
 import type { Change, ChangesRequest, ChangesResponse } from '../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { History } from './history.ts';
+import { CHANGES_MAX, REVISIONS_MAX } from '../../../shared/kv/changes-limits.ts';
 import type { ServedStore } from './served-store.ts';
 
-/** As changes.proto states them. */
-const CHANGES_MAX = 1_000;
-const REVISIONS_MAX = 10_000;
+/** As changes.proto states it. */
 const KEY_BYTES_MAX = 1_024;
 /** Rows can be read only upwards, so the newest changes are found in windows of so many revisions. */
 const WINDOW = 16;

@@ -1,4 +1,5 @@
 /** Who changed which keys of a store, and when, as far as its history still has that. */
+import { CHANGES_MAX, REVISIONS_MAX } from '../../kv/changes-limits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { StoreClient } from '../../client/store/client.ts';
 import { ChangesRequest, ChangesServiceService } from '../../wire/gen-store/synod/store/v1/changes.ts';
@@ -17,10 +18,6 @@ export interface Revision extends Author {
   /** Those that the caller may read, in the order in which they were made. */
   readonly changes: readonly Change[];
 }
-
-/** As changes.proto states them. */
-const CHANGES_MAX = 1_000;
-const REVISIONS_MAX = 10_000n;
 
 function ask(client: StoreClient, request: Partial<ChangesRequest>): Promise<ChangesResponse> {
   return client.call(ChangesServiceService.changes, ChangesRequest.create(request), { repeatable: true });
@@ -67,7 +64,7 @@ async function* revisionsBackwards(
       const { unixMs, user } = changes[0] as Change;
       yield { revision: Number(revision), unixMs: Number(unixMs), user, changes: changes.reverse() };
     }
-    const searchedFrom = (last < answer.revision ? last : answer.revision) - REVISIONS_MAX + 1n;
+    const searchedFrom = (last < answer.revision ? last : answer.revision) - BigInt(REVISIONS_MAX) + 1n;
     last = (answer.more ? (groups.at(-1)?.[0] as bigint) : searchedFrom) - 1n;
     if (last < 1n || last < answer.compacted) return Number(answer.compacted);
   }

@@ -63,6 +63,12 @@ export function storeRowsOf(members: readonly Member[]): StoreRow[] {
   return storeRows(answering('learner', members).map(({ said }) => said.status));
 }
 
+/** For a list that may be cut off. */
+export function troubledFirst(rows: readonly StoreRow[]): StoreRow[] {
+  const isWell = ({ isUnserved, alarms }: StoreRow): number => Number(!isUnserved && alarms.length === 0);
+  return rows.toSorted((a, b) => isWell(a) - isWell(b));
+}
+
 export const STORE_COLUMNS = ['store', 'group', 'keys', 'size/quota', 'writes/s', 'reads/s', 'alarms'] as const;
 
 /** The cells under `STORE_COLUMNS`. */

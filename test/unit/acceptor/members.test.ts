@@ -278,6 +278,15 @@ describe('removing a learner', () => {
     expect(await remove()).toMatchObject({ members: { number: 2 }, judges: ALL, lost: [], keptBecause: '' });
   });
 
+  test('is refused for the last learner of a group that a store is placed in, or moves to', async () => {
+    const { change } = await formed();
+    const place = (...groups: string[]) => [{ log: 'synod.machine.store.2', groups }];
+    await change({ add: [{ ...pinned(4), group: 'large' }], place: place('default', 'large') });
+    await expect(change({ remove: [learner(4)] })).rejects.toThrow('group large would have no learner left');
+    await change({ place: place('default') });
+    expect((await change({ remove: [learner(4)] })).members).toMatchObject({ placements: [], removed: [{ id: 4 }] });
+  });
+
   test('is not made if another removal has taken the holder that it counted on', async () => {
     const { cluster, followers, settled } = await trimmed(1, 2);
     const removeAt = (at: number) =>

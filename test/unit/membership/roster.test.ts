@@ -420,6 +420,12 @@ describe('the learners of a restarted acceptor', () => {
     expect(a.effects.map(({ kind }) => kind)).toEqual(['refuse']);
   });
 
+  test('a majority of every group must answer, because only its own learners hear the votes of a store', () => {
+    const a = restarted([1, 2, 3], [4, 5, 6]).greet(1).greet(2).greet(3).greet(4);
+    expect(a.keeper.standing).toMatchObject({ refusal: { recorded: [4, 5, 6], missing: [5, 6] } });
+    expect(a.greet(5).speaks).toBe(true);
+  });
+
   test('one that is not on record stands in for none', () => {
     expect(restarted([1, 2]).greet(1).greet(3).speaks).toBe(false);
   });

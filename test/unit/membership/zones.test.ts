@@ -1,8 +1,9 @@
 // Goal: trimmed values survive each zone that the acceptors survive (R10), and the risk of losing a zone is named rightly.
 import { expect, test } from '@jest/globals';
+import { storeLog } from '../../../shared/kv/log.ts';
 import { applyChange, MEMBER_ROLES, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import { findZoneRisk, listZones, makeHolderRule } from '../../../shared/membership/zones.ts';
-import { countMissing, findHeldSlot } from '../../../shared/paxos/acceptor/holders.ts';
+import { countMissing, findHeldSlot, ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 
 /** The layout has a word each for acceptors, proposers and learners. Each letter is the zone of one member, and `-` stands for none. */
@@ -79,4 +80,20 @@ test.each([
   const { list, voters, working } = clusterOf(layout);
   const risks = listZones(list).map((zone) => [zone, findZoneRisk(zone, list, voters, { ...working, ...now })]);
   expect(Object.fromEntries(risks)).toEqual(expected);
+});
+
+test('only the learners of its group hold a store, in their own zones, and until its move is finished', () => {
+  const { list, voters } = clusterOf('abc abc aabab');
+  const add = list.members
+    .filter(({ role, id }) => role === 'learner' && id > 3)
+    .map((each) => ({ ...each, group: 'large' }));
+  const place = [['large'], ['default', 'large']].map((groups, at) => ({ log: storeLog(at + 2), groups }));
+  const rule = makeHolderRule(applyChange(list, { add, place }), voters, 1);
+  const logsHeldBy = (...learners: number[]): string[] =>
+    ['plain', storeLog(1), storeLog(2), storeLog(3)].filter(
+      (log) => countMissing(ruleOfLog(rule, log), learners) === 0,
+    );
+  expect(logsHeldBy(1, 3)).toEqual(['plain', storeLog(1), storeLog(3)]);
+  expect(logsHeldBy(4, 5)).toEqual(['plain', storeLog(2)]);
+  expect(logsHeldBy(1, 2, 5)).toEqual(['plain']);
 });

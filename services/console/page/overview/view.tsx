@@ -11,6 +11,7 @@ import { Backup } from './backup.tsx';
 import { Logs, Waits } from './lists.tsx';
 import { Matrix, MatrixLegend } from './matrix.tsx';
 import { MembersPicture } from './picture.tsx';
+import { Stores } from './stores.tsx';
 import { Troubles, VerdictBanner } from './verdict.tsx';
 
 export function OverviewView(): VNode {
@@ -35,7 +36,7 @@ export function OverviewView(): VNode {
 }
 
 function Body({ overview, at }: { readonly overview: Overview; readonly at: number | undefined }): VNode {
-  const { span } = overview;
+  const { span, stores } = overview;
   const troubles = t('Problems', '问题');
   return (
     <>
@@ -67,6 +68,11 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
             </Card>
           )}
         </div>
+        {stores !== undefined && stores.total > 0 && (
+          <Card title={t('Stores', '存储')} class="ov-stores-card">
+            <Stores stores={stores} />
+          </Card>
+        )}
         {span === undefined && (
           <Card title={t('Backup', '备份')} class="ov-backup-card">
             <Backup overview={overview} />

@@ -25,7 +25,7 @@ import type {
 } from '../../api/overview.ts';
 import type { Health, Text } from '../../api/protocol.ts';
 
-export const SHOWN = { troubles: 6, logs: 12, waits: 8, spans: 5 } as const;
+export const SHOWN = { troubles: 6, logs: 12, waits: 8, spans: 5, stores: 20 } as const;
 export const NOTHING = text('');
 export const NO_ANSWER = text('no answer yet', '尚未应答');
 

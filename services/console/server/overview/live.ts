@@ -2,6 +2,7 @@
 import { isProbeLog } from '../../../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import { storeRowsOf, troubledFirst } from '../../../../shared/ops/store/rows.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
@@ -95,6 +96,7 @@ export class Live {
       hearings: hearings.map((hearing) => hearingOf(hearing, atMs)),
       logs: firstOf(lines, SHOWN.logs, Math.max(lines.length, ...members.map(logsBeyond))),
       waits: firstOf(waits, SHOWN.waits),
+      stores: firstOf(troubledFirst(storeRowsOf(members)), SHOWN.stores),
       backup: backupOf(diagnosis),
     };
     return { members: all, diagnosis, overview };

@@ -4,7 +4,7 @@ import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { sentence, text } from '../../../../shared/ops/language.ts';
 import type { Filter, Gap, Listing, Notice, Proposal, Row, Which } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
-import { CHANGES_MAX } from './names.ts';
+import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
 import type { Names } from './names.ts';
 import { searchFor } from './search.ts';
 import { inOrder, isOf, isPartial, proposalOf, rowOf } from './shown.ts';

@@ -2,6 +2,7 @@
  * What stories are about, asked for when a page shows them. A store names its keys, and only those that the console's user may read.
  * A learner reads the value of any other log. One for each feed.
  */
+import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
 import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
@@ -25,9 +26,6 @@ import { keyText } from '../store/bytes.ts';
 import { Stores, explained } from '../store/stores.ts';
 import type { Story } from './stories.ts';
 import { beforeQuote, placeOf, valueText } from './words.ts';
-
-/** Limit for the changes of one request, and for the matches and values that are kept. */
-export const CHANGES_MAX = 1_000;
 
 export interface Named {
   readonly what?: Text;

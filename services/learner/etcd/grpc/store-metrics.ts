@@ -9,13 +9,20 @@ const OTHERS = '(others)';
 
 const SERIES: readonly (readonly [name: string, help: string, read: (server: StoreServer) => number | undefined])[] = [
   ['keys', 'Keys of a store', ({ node }) => node.known?.live.index.keyCount],
-  ['bytes', 'Size of its keys and values, earlier revisions included', ({ node }) => node.known?.live.events.bytes],
-  ['quota_bytes', 'The size above which it takes no more', ({ quotaBytes }) => quotaBytes],
-  ['alarms', 'Its alarms that are on', ({ use }) => use?.alarms.length],
-  ['watches', 'Its open watches at this learner', ({ node }) => node.watches.length],
-  ['writes_total', 'Its writes at this learner', ({ traffic }) => traffic.totals.writes],
-  ['reads_total', 'Its reads at this learner', ({ traffic }) => traffic.totals.reads],
-  ['refused_total', 'Its writes that this learner has refused for their rate', ({ traffic }) => traffic.totals.refused],
+  [
+    'bytes',
+    'Size of the keys and values of a store, earlier revisions included',
+    ({ node }) => node.known?.live.events.bytes,
+  ],
+  ['quota_bytes', 'The size above which a store takes no more', ({ quotaBytes }) => quotaBytes],
+  ['alarms', 'Alarms of a store that are on', ({ use }) => use?.alarms.length],
+  ['writes_total', 'Writes to a store at this learner', ({ traffic }) => traffic.totals.writes],
+  ['reads_total', 'Reads of a store at this learner', ({ traffic }) => traffic.totals.reads],
+  [
+    'refused_total',
+    'Writes that this learner has refused because of the rate of their store',
+    ({ traffic }) => traffic.totals.refused,
+  ],
 ];
 
 export function exposeStores(metrics: Metrics, group: string, servers: () => Iterable<StoreServer>): void {

@@ -1,0 +1,64 @@
+/** Each store by its name: its group, how large and how busy it is, and what is wrong with it. */
+import type { VNode } from 'preact';
+import type { Some, StoreLine } from '../../api/overview.ts';
+import { linkTo } from '../address.ts';
+import { t } from '../language.ts';
+import { Scroll } from '../parts/card.tsx';
+import { State } from '../parts/state.tsx';
+import { andMore, count, size } from '../units.ts';
+
+export function Stores({ stores: { shown, total } }: { readonly stores: Some<StoreLine> }): VNode {
+  const numbers = [
+    t('Keys', '键'),
+    t('Size / quota', '大小 / 配额'),
+    t('Writes/s', '写入/秒'),
+    t('Reads/s', '读取/秒'),
+  ];
+  return (
+    <Scroll label={t('Stores and their groups', '存储及其所在的组')}>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">{t('Store', '存储')}</th>
+            <th scope="col">{t('Group', '组')}</th>
+            {numbers.map((title) => (
+              <th key={title} scope="col" class="number">
+                {title}
+              </th>
+            ))}
+            <th scope="col">{t('Alarms', '告警')}</th>
+          </tr>
+        </thead>
+        <tbody>
+          {shown.map((store) => (
+            <Line key={store.name} store={store} />
+          ))}
+        </tbody>
+      </table>
+      {total > shown.length && (
+        <p class="hint">{andMore(total - shown.length) + t(': see synodctl store list', '：见 synodctl store list')}</p>
+      )}
+    </Scroll>
+  );
+}
+
+function Line({ store }: { readonly store: StoreLine }): VNode {
+  const { name, group, movingTo, keys, bytes, quota, alarms } = store;
+  const faults = [...(store.isUnserved ? [t('not served', '未提供服务')] : []), ...alarms];
+  return (
+    <tr>
+      <th scope="row">
+        <a href={linkTo('store', { store: name })}>{name}</a>
+      </th>
+      <td>{movingTo === null ? group : t(`${group}, moving to ${movingTo}`, `${group}，正迁往 ${movingTo}`)}</td>
+      <td class="number">{keys === null ? '–' : count(keys)}</td>
+      <td class="number">{bytes === null || quota === null ? '–' : `${size(bytes)} / ${size(quota)}`}</td>
+      <td class="number">{count(Math.round(store.writesPerSecond))}</td>
+      <td class="number">{count(Math.round(store.readsPerSecond))}</td>
+      <td>
+        {faults.length > 0 && <State health="bad">{faults.join(', ')}</State>}
+        {store.refusedPerSecond > 0 && <State health="warn">{t('at its rate limit', '已达速率上限')}</State>}
+      </td>
+    </tr>
+  );
+}
