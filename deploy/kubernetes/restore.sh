@@ -55,7 +55,6 @@ if [[ "$at" =~ ^[0-9-]{10}[T\ ][0-9:.]+$ ]]; then
   at="${at}[${zone##*zoneinfo/}]"
 fi
 WAIT=--timeout=15m
-ROLES=(acceptor proposer learner)
 
 k() { kubectl --namespace "$namespace" "$@"; }
 # of WORKLOAD FIELD  A field of its pods.
@@ -95,7 +94,13 @@ pinned="$(setting SYNOD_CLUSTER)"
 backup="deployment/$(named backup)"
 stopped=()
 if exists "$backup"; then stopped+=("$backup"); elif [ "$source" = backup ]; then fail 1 "there is no $backup"; fi
-for role in "${ROLES[@]}"; do stopped+=("statefulset/$(named "$role")"); done
+# Each further group of learners has a StatefulSet of its own.
+learners="$(k get statefulsets --selector app.kubernetes.io/part-of=synod,app.kubernetes.io/component=learner --output name)"
+[[ "$source" = backup || "$(wc -w <<<"$learners")" -eq 1 ]] ||
+  fail 1 "the learners are in several groups, and $source has only the stores of its own: restore the backup"
+members=("statefulset/$acceptors" "statefulset/$(named proposer)")
+for set in $learners; do members+=("statefulset/${set#*/}"); done
+stopped+=("${members[@]}")
 
 # The learner whose volume gets the data. It comes last, because it may be the source.
 learner=1
@@ -105,7 +110,7 @@ claims="$(k get persistentvolumeclaims --output 'jsonpath={range .items[?(@.stat
 for claim in "$first" $(seq -f "data-$acceptors-%g" "$founders"); do
   grep -qx "$claim" <<<"$claims" || fail 1 "the claim $claim has no volume: wait until its pod has been scheduled"
 done
-others="$(grep -E "^data-($acceptors|$(named learner))-[0-9]+$" <<<"$claims" | grep -vx "$first")"
+others="$(grep -E "^data-($acceptors|$(named learner)(-[a-z][a-z0-9-]*)?)-[0-9]+$" <<<"$claims" | grep -vx "$first")"
 
 # idle NAME DEPLOYMENT LABELS SPEC  Starts an idle pod like those of the Deployment. SPEC adds fields in YAML, with the volume `data`.
 idle() {
@@ -124,6 +129,8 @@ idle() {
 hold() {
   local role="${1#data-}" security tolerations
   role="statefulset/${role%-*}"
+  # The claims of a group outlive its StatefulSet.
+  exists "$role" || role="statefulset/$(named learner)"
   security="$(of "$role" spec.securityContext)" tolerations="$(of "$role" spec.tolerations)"
   idle "$1" "$2" "$3" "securityContext: $security, tolerations: ${tolerations:-null},
       volumes: [{ name: data, persistentVolumeClaim: { claimName: $1 } }]"
@@ -215,5 +222,5 @@ for name in ctl scaler console; do
 done
 k wait "job/$job" --for=condition=Complete "$WAIT"
 k delete job "$job"
-for role in "${ROLES[@]}"; do k rollout status "statefulset/$(named "$role")" "$WAIT"; done
+for workload in "${members[@]}"; do k rollout status "$workload" "$WAIT"; done
 echo "Cluster $id is ready. Restart all clients, and give the backup a new place."

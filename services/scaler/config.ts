@@ -18,7 +18,13 @@ export const scalerSettings = z
     'learners.statefulset': optional(
       text({
         describe:
-          "the name of the learners' StatefulSet; learners beyond its replicas are taken off the list of members",
+          "the names of the learners' StatefulSets, with commas and that of the default group first; learners that are none of their pods are taken off the list of members",
+      }),
+    ),
+    'store.services': optional(
+      text({
+        describe: 'give each store the Service PREFIX-NAME, which follows its moves; needs learners.statefulset',
+        form: 'PREFIX',
       }),
     ),
     http: hostPort({ describe: 'the address for probes, and for pods that ask whether they may stop' }),

@@ -1,4 +1,4 @@
-/** What the scaler asks of Kubernetes: the acceptors' StatefulSet, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
+/** What the scaler asks of Kubernetes: the StatefulSets, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
 import * as z from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/process/kubernetes.ts';
@@ -20,14 +20,32 @@ export interface Stranded {
   readonly node: string;
 }
 
+/** The StatefulSet of one group of learners. */
+export interface LearnerSet extends Pods {
+  /** The ordinals of the pods that it asks for. */
+  readonly ids: readonly number[];
+  readonly uid: string;
+  /** The labels by which it selects its pods. */
+  readonly selector: Readonly<Record<string, string>>;
+}
+
 const port = z.object({ name: z.string().optional(), containerPort: z.int() });
 const statefulSet = z.object({
   metadata: z.object({ namespace: z.string(), deletionTimestamp: z.string().optional() }),
   spec: z.object({
     replicas: z.int().min(0),
     serviceName: z.string(),
-    ordinals: z.object({ start: z.literal(1) }),
     template: z.object({ spec: z.object({ containers: z.array(z.object({ ports: z.array(port).default([]) })) }) }),
+  }),
+});
+const acceptorSet = statefulSet.extend({
+  spec: statefulSet.shape.spec.extend({ ordinals: z.object({ start: z.literal(1) }) }),
+});
+const learnerSet = z.object({
+  metadata: statefulSet.shape.metadata.extend({ uid: z.string() }),
+  spec: statefulSet.shape.spec.extend({
+    ordinals: z.object({ start: z.int().min(1) }),
+    selector: z.object({ matchLabels: z.record(z.string(), z.string()) }),
   }),
 });
 
@@ -54,18 +72,34 @@ const selector = z.object({
 });
 const volume = z.object({ spec: z.object({ nodeAffinity: z.object({ required: selector.optional() }).optional() }) });
 
+/** The acceptors' StatefulSet. Rejects with UNAVAILABLE. */
+export function readPods(api: Api, name: string): Promise<Pods> {
+  return readStatefulSet(api, name, (body) => toPods(name, acceptorSet.parse(body)));
+}
+
 /** Rejects with UNAVAILABLE. */
-export async function readPods(api: Api, name: string): Promise<Pods> {
+export function readLearnerSet(api: Api, name: string): Promise<LearnerSet> {
+  return readStatefulSet(api, name, (body) => {
+    const found = learnerSet.parse(body);
+    const [pods, { metadata, spec }] = [toPods(name, found), found];
+    const ids = Array.from({ length: pods.replicas }, (_, at) => spec.ordinals.start + at);
+    return { ...pods, ids, uid: metadata.uid, selector: spec.selector.matchLabels };
+  });
+}
+
+async function readStatefulSet<T>(api: Api, name: string, parse: (body: unknown) => T): Promise<T> {
   try {
-    const answer = await api('GET', `/apis/apps/v1/namespaces/${OWN}/statefulsets/${name}`);
-    const { metadata, spec } = statefulSet.parse(bodyOf(answer));
-    const grpc = spec.template.spec.containers.flatMap(({ ports }) => ports).find((each) => each.name === 'grpc');
-    if (grpc === undefined) throw new Error('its pods have no port with the name grpc');
-    const replicas = metadata.deletionTimestamp === undefined ? spec.replicas : 0;
-    return { name, service: spec.serviceName, namespace: metadata.namespace, port: grpc.containerPort, replicas };
+    return parse(bodyOf(await api('GET', `/apis/apps/v1/namespaces/${OWN}/statefulsets/${name}`)));
   } catch (error) {
     throw new SynodError('UNAVAILABLE', `the StatefulSet ${name} cannot be read: ${messageOf(error)}`, 'none', error);
   }
+}
+
+function toPods(name: string, { metadata, spec }: z.output<typeof statefulSet>): Pods {
+  const grpc = spec.template.spec.containers.flatMap(({ ports }) => ports).find((each) => each.name === 'grpc');
+  if (grpc === undefined) throw new Error('its pods have no port with the name grpc');
+  const replicas = metadata.deletionTimestamp === undefined ? spec.replicas : 0;
+  return { name, service: spec.serviceName, namespace: metadata.namespace, port: grpc.containerPort, replicas };
 }
 
 /** Undefined if there is no pod of this name. */

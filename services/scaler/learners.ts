@@ -1,11 +1,13 @@
-/** Takes learners off the list of members once their StatefulSet has been scaled down. Until then, acceptors would wait for them as holders. */
+/** Takes learners off the list of members once their StatefulSet has been scaled down or removed. Until then, acceptors would wait for them as holders. */
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
+import { groupOf } from '../../shared/membership/groups.ts';
 import type { ClusterMembers, MemberName } from '../../shared/membership/member-list.ts';
+import type { LearnerSet } from './kubernetes.ts';
 
 export interface SurplusPorts {
-  /** The number of pods that the learners' StatefulSet asks for. */
-  readonly readReplicas: () => Promise<number>;
+  /** The StatefulSets of all groups. */
+  readonly readSets: () => Promise<readonly Pick<LearnerSet, 'ids'>[]>;
   /** Rejects while the learners that stay do not hold all trimmed values. */
   readonly remove: (learners: readonly MemberName[]) => Promise<void>;
   readonly log: Log;
@@ -23,23 +25,31 @@ export class SurplusLearners {
   /** Never rejects. It does nothing while an earlier round is still running. */
   async round({ members }: ClusterMembers): Promise<void> {
     if (this.#isBusy) return;
-    const { readReplicas, remove, log } = this.#ports;
     this.#isBusy = true;
-    try {
-      const replicas = await readReplicas();
-      // A learner that an operator has added is no pod of the StatefulSet.
-      const surplus = members.filter(({ role, id, isPinned }) => role === 'learner' && id > replicas && !isPinned);
-      // Scaling to zero stops a cluster, and removes nobody.
-      if (replicas === 0 || surplus.length === 0) return;
-      await remove(surplus);
-      this.#lastFailure = '';
-      log.info({ learners: surplus.map(({ id }) => id) }, 'learners are removed; their claims may be deleted');
-    } catch (error) {
-      if (messageOf(error) !== this.#lastFailure)
-        log.warn({ error: messageOf(error) }, 'surplus learners cannot be removed now; it is tried again');
-      this.#lastFailure = messageOf(error);
-    } finally {
-      this.#isBusy = false;
-    }
+    const failure = (await this.#removeSurplus(members).catch((error: unknown) => [messageOf(error)])).join('; ');
+    if (failure !== '' && failure !== this.#lastFailure)
+      this.#ports.log.warn({ error: failure }, 'surplus learners cannot be removed now; it is tried again');
+    this.#lastFailure = failure;
+    this.#isBusy = false;
+  }
+
+  /** Resolves with the refusals. Each group is removed by itself, because the last learners of one that still has stores must stay. */
+  async #removeSurplus(members: ClusterMembers['members']): Promise<string[]> {
+    const { readSets, remove, log } = this.#ports;
+    const sets = await readSets();
+    // Scaling to zero stops a cluster or a group, and removes nobody.
+    if (sets.some(({ ids }) => ids.length === 0)) return [];
+    const wanted = new Set(sets.flatMap(({ ids }) => ids));
+    // A learner that an operator has added is no pod of a StatefulSet.
+    const surplus = members.filter(({ role, id, isPinned }) => role === 'learner' && !wanted.has(id) && !isPinned);
+    const refusals: string[] = [];
+    for (const learners of Map.groupBy(surplus, groupOf).values())
+      try {
+        await remove(learners);
+        log.info({ learners: learners.map(({ id }) => id) }, 'learners are removed; their claims may be deleted');
+      } catch (error) {
+        refusals.push(messageOf(error));
+      }
+    return refusals;
   }
 }

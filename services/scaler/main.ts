@@ -10,10 +10,13 @@ import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { Acceptors } from './acceptors.ts';
 import { scalerSettings } from './config.ts';
 import { GoneNodes } from './gone.ts';
-import { readPod, readPods } from './kubernetes.ts';
+import { readLearnerSet, readPod, readPods } from './kubernetes.ts';
+import type { LearnerSet } from './kubernetes.ts';
 import { SurplusLearners } from './learners.ts';
 import { serverOf } from './port.ts';
 import { Scaler } from './scaler.ts';
+import { StoreQueries } from './store-queries.ts';
+import { StoreServices } from './store-services.ts';
 
 const SUMMARY = 'on Kubernetes, makes the members of the cluster follow the StatefulSets of acceptors and learners.';
 /** Between two rounds. Milliseconds. */
@@ -29,20 +32,18 @@ runMain(async () => {
   const identities = new Identities(config.cluster, idForm);
   const tls = { files: { ca, cert, key }, identities };
   const acceptors = new Acceptors(config.cluster, { secured: securedBy(tls.files, 'acceptor') });
-  const learnerSet = config['learners.statefulset'];
+  const [learnerSets, prefix] = [config['learners.statefulset']?.split(','), config['store.services']];
+  const readSets =
+    learnerSets && ((): Promise<LearnerSet[]> => Promise.all(learnerSets.map((name) => readLearnerSet(api, name))));
+  const learners = new StoreQueries(config.cluster, { secured: securedBy(tls.files, 'learner') });
   const scaler = new Scaler({
     readPods: () => readPods(api, config.statefulset),
     readPod: (name) => readPod(api, name),
     gone: afterMs === undefined ? undefined : new GoneNodes(afterMs, { api, clock: realClock, log }),
     acceptors,
-    learners:
-      learnerSet === undefined
-        ? undefined
-        : new SurplusLearners({
-            readReplicas: async () => (await readPods(api, learnerSet)).replicas,
-            remove: (learners) => acceptors.remove(learners),
-            log,
-          }),
+    learners: readSets && new SurplusLearners({ readSets, remove: (surplus) => acceptors.remove(surplus), log }),
+    services:
+      readSets && prefix !== undefined ? new StoreServices(prefix, { api, readSets, learners, log }) : undefined,
     clock: realClock,
     log,
   });

@@ -7,8 +7,9 @@ import type { Log } from '../../shared/base/log.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { GoneNodes } from './gone.ts';
 import type { SurplusLearners } from './learners.ts';
-import { mayStop, nextStep, whyNotBegin } from './order.ts';
+import { hasQuorum, mayStop, nextStep, whyNotBegin } from './order.ts';
 import type { Pod, Pods, Verdict, View } from './order.ts';
+import type { StoreServices } from './store-services.ts';
 
 export interface ScalerPorts {
   readonly readPods: () => Promise<Pods>;
@@ -19,6 +20,8 @@ export interface ScalerPorts {
   readonly gone?: GoneNodes | undefined;
   /** Undefined: no learner is ever removed. */
   readonly learners?: SurplusLearners | undefined;
+  /** Undefined: stores get no Services. */
+  readonly services?: StoreServices | undefined;
   readonly clock: Pick<Clock, 'now'>;
   readonly log: Log;
 }
@@ -102,6 +105,8 @@ export class Scaler {
       // Pods get their answers also while a change takes long.
       if (!wasChanging) void this.#change(pods, view);
       if (view.members !== undefined) void this.#ports.learners?.round(view.members);
+      // An acceptor that is cut off may have an old list, which would send clients to a group that their store has left.
+      if (view.members !== undefined && hasQuorum(view)) void this.#ports.services?.round(view.members);
       await gone?.round(pods, view, wasChanging || this.#stopping().length > 0);
     } catch (error) {
       gone?.forget();

@@ -108,6 +108,50 @@ rendering('the chart', () => {
     expect(spec.dnsNames!.slice(-2)).toEqual(['localhost', '1.example']);
   });
 
+  const BLUE = 'store.services=true,learners.groups.blue.firstId=101';
+
+  test('gives a group a StatefulSet with its own ids, and changes nothing that is immutable in that of the others', () => {
+    const objects = chart({ values: [BLUE, 'learners.groups.blue.storage=20Gi,learners.groups.gone=null'] });
+    expect(objects.map(nameOf).filter((name) => named(plain, name) === undefined)).toEqual([
+      'StatefulSet/synod-learner-blue',
+    ]);
+    const [before, after] = [plain, objects].map((each) => statefulSet(each, 'learner').spec!);
+    expect({ ...after, template: before!.template }).toEqual(before);
+    expect(after!.template.metadata!.labels).toMatchObject({ 'synod/group': 'default' });
+    const { spec } = named(objects, 'StatefulSet/synod-learner-blue') as ReturnType<typeof statefulSet>;
+    expect(spec).toMatchObject({
+      ...{ replicas: 3, ordinals: { start: 101 }, serviceName: 'synod-learners' },
+      template: { metadata: { labels: { ...before!.selector.matchLabels, 'synod/group': 'blue' } } },
+      volumeClaimTemplates: [{ spec: { resources: { requests: { storage: '20Gi' } } } }],
+    });
+    const { env, ports } = spec!.template.spec!.containers[0]!;
+    expect(env).toContainEqual({ name: 'SYNOD_GROUP', value: 'blue' });
+    // The Service synod-read would send clients of etcd to a pod with a port named etcd.
+    expect(ports!.map(({ name }) => name)).toEqual(['grpc', 'members', 'http']);
+  });
+
+  test('replaces no member when a group is added', () => {
+    const without = chart({ values: ['store.services=true'] });
+    const changed = chart({ values: [BLUE] }).filter((each) => !isDeepStrictEqual(each, named(without, nameOf(each))));
+    expect(changed.map(nameOf)).toEqual([
+      'Role/synod-scaler',
+      'Deployment/synod-scaler',
+      'StatefulSet/synod-learner-blue',
+    ]);
+  });
+
+  test("names the stores' Services in the learners' certificate, and only then lets the scaler change Services", () => {
+    const objects = chart({ values: ['store.services=true,tls.source=cert-manager'] });
+    const hosts = ['*.synod.svc', '*.synod.svc.cluster.local'];
+    expect(named(objects, 'Certificate/synod-learner-tls')).toMatchObject({
+      spec: { dnsNames: expect.arrayContaining(hosts) },
+    });
+    expect(JSON.stringify(named(objects, 'Job/synod-init'))).toContain(`--hosts=${hosts.join()}`);
+    const mayChange = (all: readonly KubeObject[]) =>
+      JSON.stringify(named(all, 'Role/synod-scaler')).includes('services');
+    expect([plain, objects].map(mayChange)).toEqual([false, true]);
+  });
+
   test('shares no object with another release in its namespace', () => {
     const values = ['networkPolicies.enabled=true,monitoring.enabled=true,tls.source=cert-manager'];
     const own = chart({ values }).map(nameOf);
@@ -133,6 +177,17 @@ rendering('the chart', () => {
     ['placement.zones=false,placement.witnessZone=cloud', /needs placement.zones/],
     ['tls.issuerRef.name=vault', /needs tls.source=cert-manager/],
     ['tls.source=cert-manager,tls.issuerRef.kind=ClusterIssuer', /tls.issuerRef needs a name/],
+    ['learners.groups.blue.firstId=101', /needs store.services=true/],
+    ['store.services=true,scaler.enabled=false', /needs store.enabled and scaler.enabled/],
+    ['store.services=true,learners.groups.blue.replicas=3', /firstId/],
+    ['store.services=true,learners.groups.default.firstId=101', /is not `default`/],
+    ['store.services=true,learners.groups.Blue.firstId=101', /lower-case letters/],
+    [`${BLUE},learners.replicas=101`, /default and blue would both have learner 101/],
+    [`${BLUE},learners.groups.red.firstId=99`, /blue and red would both have learner 101/],
+    [`${BLUE},learners.groups.blue.replicas=2`, /blue.replicas.*3/],
+    [`${BLUE},learners.groups.blue.replicas=254`, /at most 256 learners/],
+    [`${BLUE},learners.groups.blue.storage=1Gi`, /learners.groups.blue.storage must be at least 2Gi/],
+    ['settings.SYNOD_GROUP=blue', /use learners.groups/],
     ['backup.enabled=true', /a backup needs a place/],
     ['backup.to=s3://bucket', /would not run/],
   ])('refuses %s', (value, why) => {
@@ -141,5 +196,6 @@ rendering('the chart', () => {
 
   test("refuses a name that is too long for a StatefulSet's pods", () => {
     expect(() => chart({ name: 'a'.repeat(35) })).toThrow(/at most 34/);
+    expect(() => chart({ name: 'a'.repeat(34), values: [BLUE] })).toThrow(/at most 52/);
   });
 });

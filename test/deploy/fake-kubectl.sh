@@ -5,8 +5,9 @@ set -euo pipefail
 [ "$1" != --namespace ] || shift 2
 echo "${*//$'\n'/ }" >>"$FAKE_DIR/calls"
 case "$*" in
+  'get statefulsets '*=learner*) printf 'statefulset.apps/synod-%s\n' learner learner-blue ;;
   'get statefulsets '*) echo statefulset.apps/synod-acceptor ;;
-  'get persistentvolumeclaims '*) printf 'data-synod-%s\n' acceptor-{1..3} learner-1 ;;
+  'get persistentvolumeclaims '*) printf 'data-synod-%s\n' acceptor-{1..3} learner-1 learner-blue-101 ;;
   'get deployment/synod-backup --ignore-not-found '*) echo deployment.apps/synod-backup ;;
   get*SYNOD_ACCEPTORS*) echo '1-3=synod-acceptor-{id}:7101' ;;
   get*.spec.replicas*) echo '3 ' ;;

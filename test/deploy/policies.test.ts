@@ -111,6 +111,11 @@ rendering.each([
 });
 
 rendering('a release', () => {
+  test('lets the scaler ask learners once it keeps the Services of stores', () => {
+    const policies = policiesOf(chart({ values: ['networkPolicies.enabled=true,store.services=true'] }));
+    expect(edges(policies, 0)).toEqual([...CLIENTS, ...OPERATORS, 'scaler → learner'].sort());
+  });
+
   test('leaves the other pods of its namespace alone, its clients and the members of another release among them', () => {
     const policies = policiesOf(ofChart('team'));
     const [stranger, client] = [ENDS['stranger of this namespace']!, ENDS['client of this namespace']!];

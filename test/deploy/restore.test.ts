@@ -48,7 +48,14 @@ function restoreScript(...args: string[]) {
   const { status, stdout, stderr } = spawnSync(script, ['synod', ...args], { env, encoding: 'utf8' });
   const calls = readFileSync(pathOf('calls'), 'utf8').split('\n');
   const hasStopped = calls.some((call) => /^(scale|annotate) /.test(call));
-  return { status, stdout, stderr, hasStopped, restore: calls.find((call) => call.startsWith('exec restore-data-')) };
+  return {
+    status,
+    stdout,
+    stderr,
+    calls,
+    hasStopped,
+    restore: calls.find((call) => call.startsWith('exec restore-data-')),
+  };
 }
 
 test("a local time is one of the operator's zone, and is shown before the members stop", async () => {
@@ -78,12 +85,22 @@ test('without --at, the backup is checked, and the restore takes the newest poin
   expect(restore).toMatch(/--learner 1$/);
 });
 
+test('the learners of every group are stopped, and their volumes are mounted', async () => {
+  await backUp(Date.parse('2026-07-01T10:00:00Z'));
+  const { calls, stdout } = restoreScript('backup');
+  expect(calls).toContainEqual(
+    expect.stringMatching(/^scale --replicas=0 .*synod-learner statefulset.synod-learner-blue$/),
+  );
+  expect(stdout).toContain('restore-data-synod-learner-blue-101');
+});
+
 test.each([
   [['backup', '--at', '2026-10-25 02:30'], 2, 'occurs twice in the time zone Europe/Berlin'],
   [['backup', '--at', '2026-10-25 04:00'], 1, 'the backup ends earlier'],
   [['backup', '--revision', '99'], 1, 'revision 99 cannot be restored'],
   [['backup', '--when', '10m'], 2, "unknown option '--when'"],
   [['learner-1', '--at', '10m'], 64, '--at needs the source backup'],
+  [['learner-1'], 1, 'learner-1 has only the stores of its own'],
 ])('%j is refused, and nothing is stopped', async (args, status, cause) => {
   await backUp(Date.parse('2026-10-25T00:25:00Z'));
   expect(restoreScript(...args)).toMatchObject({ status, stderr: expect.stringContaining(cause), hasStopped: false });

@@ -35,6 +35,9 @@ learners:
   storage: 8Gi
   storageClass: ''
   resources: {}
+  # Further groups of learners, by name, such as `blue: { firstId: 101 }`. They need store.services. The ids of a group count up from
+  # firstId, which must never change, so leave room to grow. A group may have its own replicas, storage, storageClass and resources.
+  groups: {}
 
 # Of each member, unless its role says otherwise. The heap follows the limit of memory. The limit of processor time is more than
 # Node's threads take, because a throttled member looks like a slow peer.
@@ -77,6 +80,9 @@ store:
   enabled: true
   # How many stores get a port. Each further one (`synodctl store create`) is served 10 ports higher.
   count: 1
+  # Gives each store the Service synod-store-NAME, which follows it from group to group. The scaler then gets the right to change the
+  # Services of this namespace, and the learners' certificate names all of them.
+  services: false
 
 console:
   enabled: true

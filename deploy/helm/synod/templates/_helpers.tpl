@@ -47,12 +47,15 @@ subjects:
   - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ (first .).Release.Namespace | quote }} }
 {{- end }}
 
-{{/* (list $ WHO): the metadata of a pod template. The checksum replaces the pods when a setting changes. */}}
+{{/* (list $ WHO [GROUP]): the metadata of a pod template. The checksum replaces the pods when a setting changes. */}}
 {{- define "synod.podMetadata" -}}
 metadata:
   labels:
     app.kubernetes.io/part-of: synod
-    {{- include "synod.selector" . | nindent 4 }}
+    {{- include "synod.selector" (slice . 0 2) | nindent 4 }}
+    {{- range slice . 2 | compact }}
+    synod/group: {{ quote . }}
+    {{- end }}
   annotations:
     checksum/settings: {{ include "synod.settings" (first .) | sha256sum | quote }}
 {{- end }}
@@ -162,9 +165,36 @@ prometheus: reader/prometheus
 {{ untilStep 2379 (ternary (add 2379 (mul 10 .Values.store.count)) 2379 .Values.store.enabled | int) 10 | toJson }}
 {{- end }}
 
+{{/*
+The groups of learners, as a JSON list that begins with the default group. Each has the values of `learners` unless it gives its own,
+its name as `group`, and the end of its StatefulSet's name as `suffix`.
+*/}}
+{{- define "synod.groups" -}}
+{{- $default := omit .Values.learners "groups" | deepCopy | merge (dict "group" "default" "suffix" "learner" "firstId" 1) }}
+{{- /* With a witness, each of the two other zones gets at least two learners. */}}
+{{- $enough := max (add (div (sub .Values.acceptors.replicas 1) 2) 2) (ternary 4 0 (ne .Values.placement.witnessZone "")) }}
+{{- $_ := set $default "replicas" ($default.replicas | default $enough) }}
+{{- $groups := list $default }}
+{{- range $group, $own := .Values.learners.groups }}
+{{- /* With --reuse-values, a group is removed by setting it to null. */}}
+{{- if $own }}
+{{- $groups = append $groups (mergeOverwrite (deepCopy $default) $own (dict "group" $group "suffix" (print "learner-" $group))) }}
+{{- end }}
+{{- end }}
+{{- toJson $groups }}
+{{- end }}
+
+{{/* The DNS names of the stores' Services, as a JSON list. Stores come and go while a certificate lasts, so these are wildcards. */}}
+{{- define "synod.storeHosts" -}}
+{{- $any := printf "*.%s.svc" .Release.Namespace }}
+{{- if .Values.store.services }}{{ list $any (print $any "." .Values.network.domain) | toJson }}{{ else }}[]{{ end }}
+{{- end }}
+
 {{/* Variables that say where the store is. With the namespace, as the certificates of learners have that name. */}}
 {{- define "synod.storeEnv" -}}
-{{- if .Values.store.enabled -}}
+{{- if .Values.store.services -}}
+- { name: SYNOD_ENDPOINT, value: '{{ include "synod.name" . }}-store-default.{{ .Release.Namespace }}.svc:2379' }
+{{- else if .Values.store.enabled -}}
 - { name: STORE_SERVICE, value: {{ include "synod.name" . }}-read }
 - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
 - { name: SYNOD_ENDPOINT, value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' }

@@ -54,7 +54,7 @@ spec:
     - {{ $name }}-{{ . }}.{{ $namespace }}
     - {{ $name }}-{{ . }}
     {{- end }}
-    {{- range $names }}
+    {{- range concat $names (ternary (include "synod.storeHosts" $ | fromJsonArray) list (eq $holder "learner")) }}
     - {{ quote . }}
     {{- end }}
   {{- with $addresses }}

@@ -3,8 +3,38 @@
 {{- if or (not (regexMatch "^[a-z][a-z0-9-]{0,39}$" $name)) (contains "synod-init" $name) }}
 {{- fail "the release's name must begin with a letter, have at most 34 letters, digits and dashes, and not contain synod-init" }}
 {{- end }}
-{{- range $role := list "acceptors" "learners" }}
-{{- $storage := (get $.Values $role).storage }}
+{{- $groups := include "synod.groups" . | fromJsonArray }}
+{{- $storages := dict "acceptors" .Values.acceptors.storage "learners" .Values.learners.storage }}
+{{- $learners := int (first $groups).replicas }}
+{{- range $at, $own := rest $groups }}
+{{- $key := print "learners.groups." .group }}
+{{- $set := print $name "-" .suffix }}
+{{- $_ := set $storages $key .storage }}
+{{- $learners = add $learners .replicas }}
+{{- if or (eq .group "default") (not (regexMatch "^[a-z]([a-z0-9-]{0,18}[a-z0-9])?$" .group)) }}
+{{- fail (print $key ": the name of a further group is 1 to 20 lower-case letters, digits or dashes, with a letter first and no dash last, and is not `default`") }}
+{{- else if gt (len $set) 52 }}
+{{- fail (printf "%s needs a shorter name: the StatefulSet %s can have pods only if its name has at most 52 characters" $key $set) }}
+{{- else if not $.Values.store.services }}
+{{- fail "learners.groups needs store.services=true: no other Service leads to the stores of a further group" }}
+{{- end }}
+{{- range slice $groups 0 (add1 $at) }}
+{{- if and (lt (int .firstId) (add $own.firstId $own.replicas)) (lt (int $own.firstId) (add .firstId .replicas)) }}
+{{- fail (printf "the groups %s and %s would both have learner %d: give a new group a firstId that leaves room for the others" .group $own.group (max .firstId $own.firstId)) }}
+{{- end }}
+{{- end }}
+{{- $running := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set | dig "spec" "ordinals" "start" .firstId | int }}
+{{- if ne $running (int .firstId) }}
+{{- fail (printf "%s.firstId must stay %d: with other ids, its learners would start on empty volumes" $key $running) }}
+{{- end }}
+{{- end }}
+{{- if gt $learners 256 }}
+{{- fail (printf "a cluster has at most 256 learners, not %d" $learners) }}
+{{- end }}
+{{- if and .Values.store.services (not (and .Values.store.enabled .Values.scaler.enabled)) }}
+{{- fail "store.services needs store.enabled and scaler.enabled: the scaler makes the Services" }}
+{{- end }}
+{{- range $role, $storage := $storages }}
 {{- if lt (include "synod.mebibytes" $storage | int) 2048 }}
 {{- fail (printf "%s.storage must be at least 2Gi, not %s: a smaller disk would be full before Synod's own limits are reached" $role $storage) }}
 {{- end }}
@@ -15,7 +45,7 @@
 {{- if and .Values.placement.witnessZone (not .Values.placement.zones) }}
 {{- fail "placement.witnessZone needs placement.zones: nothing else would put an acceptor there" }}
 {{- end }}
-{{- range $key, $instead := dict "SYNOD_ZONE" "the label topology.kubernetes.io/zone of the nodes" "SYNOD_ACCEPTORS" "acceptors.replicas" "SYNOD_CLUSTER" "cluster.id" "SYNOD_REPLACE_AFTER" "acceptors.replaceAfter" }}
+{{- range $key, $instead := dict "SYNOD_GROUP" "learners.groups" "SYNOD_ZONE" "the label topology.kubernetes.io/zone of the nodes" "SYNOD_ACCEPTORS" "acceptors.replicas" "SYNOD_CLUSTER" "cluster.id" "SYNOD_REPLACE_AFTER" "acceptors.replaceAfter" }}
 {{- if hasKey ($.Values.settings | default dict) $key }}
 {{- fail (printf "settings.%s cannot be set: use %s" $key $instead) }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- $name := include "synod.name" . }}
 {{- define "synod.initPod" -}}
 {{- $name := include "synod.name" . }}
-{{- $hosts := .Values.tls.hosts }}
+{{- $hosts := concat .Values.tls.hosts (include "synod.storeHosts" . | fromJsonArray) }}
 {{- if ne .Values.network.domain "cluster.local" }}
 {{- range list "*.%s-acceptors" "*.%s-proposers" "*.%s-learners" "%s-propose" "%s-read" }}
 {{- $hosts = append $hosts (printf "%s.%s.svc.%s" (printf . $name) $.Release.Namespace $.Values.network.domain) }}

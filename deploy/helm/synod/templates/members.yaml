@@ -8,10 +8,6 @@
 {{- $isAcceptor := eq $role "acceptor" }}
 {{- $isHeld := and $isAcceptor $.Values.scaler.enabled }}
 {{- $stores := ternary (include "synod.storePorts" $ | fromJsonArray) list (eq $role "learner") }}
-{{- $resources := mergeOverwrite (deepCopy $.Values.resources) $own.resources }}
-{{- if lt (include "synod.mebibytes" $resources.limits.memory | int) 512 }}
-{{- fail (printf "the limit of memory of %ss must be at least 512Mi, not %s" $role $resources.limits.memory) }}
-{{- end }}
 ---
 # Gives every pod a name of its own, and lists all of them.
 apiVersion: v1
@@ -55,28 +51,38 @@ spec:
   {{- end }}
   selector:
     matchLabels: {{ $selector }}
+{{- /* Each group of learners has a StatefulSet. They share the Services and the budget above, and the certificate of their role. */}}
+{{- range $own := ternary (include "synod.groups" $ | fromJsonArray) (list $own) (eq $role "learner") }}
+{{- $resources := mergeOverwrite (deepCopy $.Values.resources) $own.resources }}
+{{- if lt (include "synod.mebibytes" $resources.limits.memory | int) 512 }}
+{{- fail (printf "the limit of memory of %ss must be at least 512Mi, not %s" $role $resources.limits.memory) }}
+{{- end }}
+{{- $group := and $.Values.store.services $own.group }}
+{{- $isFurther := and $group (ne $group "default") }}
+{{- $peers := $selector }}
+{{- if $group }}{{ $peers = set (fromJson $selector) "synod/group" $group | toJson }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-{{ include "synod.metadata" (list $ $role $role) }}
+{{ include "synod.metadata" (list $ ($own.suffix | default $role) $role) }}
   annotations:
     # Pods are replaced one at a time only by a build with the same protocol number.
     synod/protocol: {{ index $.Chart.Annotations "synod/protocol" | quote }}
 spec:
-  {{- /* With a witness, each of the two other zones gets at least two learners. */}}
-  replicas: {{ $own.replicas | default (max (add (div (sub $.Values.acceptors.replicas 1) 2) 2) (ternary 4 0 (ne $.Values.placement.witnessZone ""))) }}
+  replicas: {{ $own.replicas }}
   serviceName: {{ $name }}-{{ $role }}s
-  # Ids begin at 1, and so do ordinals.
-  ordinals: { start: 1 }
+  # The ordinals are the ids.
+  ordinals: { start: {{ $own.firstId | default 1 }} }
   # A new cluster needs all its acceptors at once, and after a power cut nobody waits for a neighbour that is not ready.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: { maxUnavailable: 1 }
   selector:
-    matchLabels: {{ $selector }}
+    {{- /* A selector cannot be changed, so that of the default group matches all learners. A StatefulSet takes only pods with its name. */}}
+    matchLabels: {{ if $isFurther }}{{ $peers }}{{ else }}{{ $selector }}{{ end }}
   template:
-    {{- include "synod.podMetadata" (list $ $role) | nindent 4 }}
+    {{- include "synod.podMetadata" (list $ $role $group) | nindent 4 }}
     spec:
       {{- include "synod.pod" (list $ $role) | nindent 6 }}
       {{- if $isHeld }}
@@ -98,11 +104,11 @@ spec:
             - weight: 100
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
-                labelSelector: { matchLabels: {{ $selector }} }
+                labelSelector: { matchLabels: {{ $peers }} }
           {{- if and $isAcceptor $.Values.placement.nodePerAcceptor }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector: { matchLabels: {{ $selector }} }
+              labelSelector: { matchLabels: {{ $peers }} }
           {{- end }}
       {{- if $.Values.placement.zones }}
       # A volume keeps its pod in its zone. With DoNotSchedule, that pod could never start again once any zone has two pods fewer.
@@ -110,14 +116,14 @@ spec:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector: { matchLabels: {{ $selector }} }
+          labelSelector: { matchLabels: {{ $peers }} }
           {{- if $isAcceptor }}
           nodeTaintsPolicy: Honor
           {{- else }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector: { matchLabels: {{ $selector }} }
+          labelSelector: { matchLabels: {{ $peers }} }
           {{- end }}
       {{- end }}
       containers:
@@ -131,6 +137,9 @@ spec:
             - name: SYNOD_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: SYNOD_LISTEN, value: '{{ $host }}:{{ $port }}' }
+            {{- if $isFurther }}
+            - { name: SYNOD_GROUP, value: {{ quote $group }} }
+            {{- end }}
             {{- if $own.storage }}
             # A folder of its own below the mount point, where a file system may keep a lost+found.
             - { name: SYNOD_DATA, value: /data/synod }
@@ -162,8 +171,11 @@ spec:
             {{- range $ports }}
             - { name: {{ first . }}, containerPort: {{ last . }} }
             {{- end }}
+            {{- /* The Service NAME-read finds these ports by their names, so it sends clients of etcd only to the default group. */}}
+            {{- if not $isFurther }}
             {{- range $at, $store := $stores }}
             - { name: etcd{{ if $at }}-{{ $at }}{{ end }}, containerPort: {{ $store }} }
+            {{- end }}
             {{- end }}
           {{- $probes := include "synod.probes" (list "HTTPS" "/livez") | fromYaml }}
           {{- /* An acceptor that hangs is of no use to the others, and is not held. */}}
@@ -208,4 +220,5 @@ spec:
         resources:
           requests: { storage: {{ $own.storage }} }
   {{- end }}
+{{- end }}
 {{- end }}

@@ -37,6 +37,9 @@ spec:
   (list "may-stop" "acceptor" "scaler" (list 8001))
   (list "backup" "backup" "learner" (list 7301))
 }}
+{{- if .Values.store.services }}
+{{- $edges = append $edges (list "scaler-to-learner" "scaler" "learner" (list 7301)) }}
+{{- end }}
 {{- $members := dict "acceptor" 7401 "proposer" 7501 "learner" 7601 }}
 {{- range $from, $_ := $members }}
 {{- range $to, $port := $members }}

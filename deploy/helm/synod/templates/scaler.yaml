@@ -1,6 +1,8 @@
 {{- if .Values.scaler.enabled }}
 {{- $name := include "synod.name" . }}
 {{- $deletes := .Values.scaler.deleteClaims }}
+{{- $learners := list }}
+{{- range include "synod.groups" . | fromJsonArray }}{{ $learners = append $learners (print $name "-" .suffix) }}{{ end }}
 {{- include "synod.account" (list . "scaler") }}
 ---
 # It reads the StatefulSets, and the pods that ask whether they may stop. A cluster has at most seven acceptors.
@@ -10,7 +12,7 @@ kind: Role
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
-    resourceNames: [{{ $name }}-acceptor, {{ $name }}-learner]
+    resourceNames: [{{ $name }}-acceptor, {{ join ", " $learners }}]
     verbs: [get]
   - apiGroups: ['']
     resources: [pods]
@@ -27,6 +29,12 @@ rules:
       - data-{{ $name }}-acceptor-{{ . }}
       {{- end }}
     verbs: [get, delete]
+  {{- end }}
+  {{- if .Values.store.services }}
+  # The names of the stores' Services are not known beforehand, and a Role cannot name a prefix.
+  - apiGroups: ['']
+    resources: [services]
+    verbs: [list, create, patch, delete]
   {{- end }}
 ---
 {{ include "synod.binding" (list . "scaler") }}
@@ -84,7 +92,10 @@ spec:
           args: [scaler]
           env:
             - { name: SYNOD_STATEFULSET, value: {{ $name }}-acceptor }
-            - { name: SYNOD_LEARNERS_STATEFULSET, value: {{ $name }}-learner }
+            - { name: SYNOD_LEARNERS_STATEFULSET, value: {{ join "," $learners | quote }} }
+            {{- if .Values.store.services }}
+            - { name: SYNOD_STORE_SERVICES, value: {{ $name }}-store }
+            {{- end }}
             - { name: SYNOD_HTTP, value: '{{ include "synod.anyHost" . }}:8001' }
             {{- if $deletes }}
             # After this time, it deletes the claim of an acceptor whose disk is on a deleted node.
