@@ -41,7 +41,7 @@ export function hostCommands(
     .description('Add, replace and remove machines with all their roles, while the cluster runs.')
     .exitOverride();
   acting(
-    add(host, 'list', 'Show the hosts with their zones and members.', ['synodctl host list']).option(...DIR),
+    add(host, 'list', 'Show the hosts with their zones, groups and members.', ['synodctl host list']).option(...DIR),
     async (_, options) => (await hosts()).listHosts(options, io),
   );
   acting(
@@ -55,7 +55,7 @@ export function hostCommands(
           'synodctl host add --dir prod west=10.1.0.1 --witness cloud=10.2.0.1',
         ],
       ),
-    ).option(...WITNESS),
+    ).option(...WITNESS).option('--group <name>', 'the group of their learners (default: default)'),
     async (args, options) => (await hosts()).addHosts(args, options, io),
   );
   acting(

@@ -21,6 +21,11 @@ export function initCommand(program: Command, add: Add, io: Io, done: (code: num
     .option('--dir <dir>', 'the folder for the record, the settings and the keys')
     .option(...WITNESS)
     .option(
+      '--group <group=hosts>',
+      'put the learners of these hosts into a group: GROUP=HOST,…; may be repeated',
+      (group: string, before: readonly string[] = []): string[] => [...before, group],
+    )
+    .option(
       '--acceptors <list>',
       'in place of hosts with all roles, the first acceptors: ID=HOST:PORT,… or 1-3=HOST-*:PORT (default: as in cluster.env)',
     )

@@ -5,7 +5,7 @@ import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
 import { isLastChange } from '../../../shared/ops/configuration/progress.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { revokedMembers } from '../../../shared/ops/directory/founding.ts';
-import { groupByHost, parseHosts, placeMembers } from '../../../shared/ops/directory/hosts.ts';
+import { groupByHost, parseGroup, parseHosts, placeMembers, requireSameGroup } from '../../../shared/ops/directory/hosts.ts';
 import type { NamedHost } from '../../../shared/ops/directory/hosts.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
 import { gather } from '../../../shared/ops/gather.ts';
@@ -16,7 +16,7 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
 import { openCluster } from '../hosts/cluster.ts';
 import type { Cluster } from '../hosts/cluster.ts';
-import { describeSurvival, idsIn, judgeLayout, readLayout } from '../hosts/layout.ts';
+import { describeSurvival, findGroup, idsIn, judgeLayout, readLayout } from '../hosts/layout.ts';
 import type { Layout } from '../hosts/layout.ts';
 import { changeHosts } from '../hosts/run.ts';
 import type { HostOptions } from '../hosts/run.ts';
@@ -85,12 +85,14 @@ class Hosts {
         'ALREADY_EXISTS',
         `${named.host} has ${listNames(members)} already, in ${other.zone === undefined ? 'no zone' : `zone ${other.zone}`}. To change its zone, see docs/run/zones.md`,
       );
+    requireSameGroup(named, members);
     return members;
   }
 }
 
 export async function addHosts(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
-  const named = parseHosts(args, options.witness);
+  const group = options.group === undefined ? undefined : parseGroup(options.group);
+  const named = parseHosts(args, options.witness).map((each) => ({ ...each, group }));
   if (named.length === 0) throw new UsageError('name at least one HOST or ZONE=HOST');
   const hosts = await Hosts.read(options, io);
   const add = named.flatMap((each) => hosts.place(each));
@@ -111,7 +113,7 @@ export async function removeHosts(args: readonly string[], options: HostOptions,
   );
 }
 
-/** The new host gets the roles of the old one, and its zone unless it names another. Without a new host, the old one has lost its disks. */
+/** The new host gets the roles and the group of the old one, and its zone unless it names another. Without a new host, the old one has lost its disks. */
 export async function replaceHost(args: readonly string[], options: HostOptions, io: Io): Promise<number> {
   const [old, next] = parseHosts(args[0] === args[1] ? args.slice(0, 1) : args) as [NamedHost, NamedHost?];
   const hosts = await Hosts.read(options, io);
@@ -127,7 +129,7 @@ export async function replaceHost(args: readonly string[], options: HostOptions,
       `${next.host} is a host of this cluster already. Name a new machine, or take ${old.host} out with synodctl host remove`,
     );
   const roles = [...new Set(remove.map(({ role }) => role))];
-  const add = hosts.place({ host: next.host, zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone), roles });
+  const add = hosts.place({ host: next.host, zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone), roles, group: findGroup(remove) });
   return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
 }
 
@@ -161,12 +163,12 @@ export async function listHosts(options: HostOptions, io: Io): Promise<number> {
       : unready.length === 0
         ? 'ready'
         : `not ready: ${listNames(unready)}`;
-    return { host, zone: own[0]?.zone ?? null, members: own, state };
+    return { host, zone: own[0]?.zone ?? null, group: findGroup(own) ?? null, members: own, state };
   });
   if (cluster.context.json) for (const row of rows) io.out(JSON.stringify(row));
   else {
-    const cells = rows.map(({ host, zone, members: own, state }) => [host, zone ?? '–', listNames(own), state]);
-    for (const line of table(['host', 'zone', 'members', 'state'], cells)) io.out(line);
+    const cells = rows.map(({ host, zone, group, members: own, state }) => [host, zone ?? '–', group ?? '–', listNames(own), state]);
+    for (const line of table(['host', 'zone', 'group', 'members', 'state'], cells)) io.out(line);
     io.out('');
     if (joining.length > 0) io.out('To finish a change, run its command again. To give a new host up, remove it.');
     io.out(showLine(`While all run, the cluster survives ${describeSurvival(judgeLayout(layout))}.`));

@@ -20,7 +20,7 @@ import { idFormOf } from '../../../shared/ops/cert/provide.ts';
 import { adoptRestored } from '../../../shared/ops/directory/changes.ts';
 import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
 import { settle, settleHosts } from '../../../shared/ops/directory/founding.ts';
-import { parseHosts } from '../../../shared/ops/directory/hosts.ts';
+import { assignGroups, parseHosts } from '../../../shared/ops/directory/hosts.ts';
 import { OPERATOR, certifySite, chooseRecord } from '../../../shared/ops/directory/site.ts';
 import type { Site } from '../../../shared/ops/directory/site.ts';
 import { EXIT } from '../exit.ts';
@@ -31,6 +31,7 @@ export interface InitOptions {
   readonly dir?: string;
   readonly secret?: string;
   readonly witness?: readonly string[];
+  readonly group?: readonly string[];
   readonly acceptors?: string;
   readonly proposers?: string;
   readonly learners?: string;
@@ -51,7 +52,7 @@ export async function init(hosts: readonly string[], options: InitOptions, io: I
   const say = (line: string): void => {
     io.out(showLine(line));
   };
-  const named = parseHosts(hosts, options.witness);
+  const named = assignGroups(parseHosts(hosts, options.witness), options.group ?? []);
   if (named.length > 0 && (options.secret ?? options.acceptors ?? options.proposers ?? options.learners) !== undefined)
     throw new UsageError(
       'name either hosts, or the members of each role with --acceptors, --proposers and --learners; --secret takes neither hosts nor a witness',

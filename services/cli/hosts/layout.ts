@@ -1,10 +1,12 @@
 /** Which members a cluster has where, and which losses that layout survives while all of them run. */
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { groupOf } from '../../../shared/membership/groups.ts';
 import { applyChange, findMember, isSameMember, NO_MEMBERS } from '../../../shared/membership/member-list.ts';
 import { findZoneRisk, listZones } from '../../../shared/membership/zones.ts';
 import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
 import { fewLearnersText } from '../../../shared/ops/configuration/words.ts';
+import { withGroup } from '../../../shared/ops/directory/hosts.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { countText } from '../../../shared/ops/text.ts';
@@ -33,8 +35,8 @@ export function readLayout({ present, members: list }: Seen): Layout {
   const acceptors = present.members.map(({ acceptor: id, address }) => ({ role: 'acceptor', id, address }) as const);
   const members = [...acceptors, ...list.members.filter(({ role }) => role !== 'acceptor')].map(
     ({ role, id, address }): Member => {
-      const zone = findMember(list, { role, id })?.zone ?? '';
-      return { role, id, address, ...(zone !== '' && { zone }) };
+      const { zone = '', group } = findMember(list, { role, id }) ?? {};
+      return withGroup({ role, id, address, ...(zone !== '' && { zone }) }, group);
     },
   );
   return { members, quorum: present.quorum };
@@ -42,6 +44,12 @@ export function readLayout({ present, members: list }: Seen): Layout {
 
 export function idsIn(members: readonly Member[], role: Member['role']): number[] {
   return members.flatMap((member) => (member.role === role ? member.id : [])).sort((a, b) => a - b);
+}
+
+/** The group of the learner among a host's members. A witness has none. */
+export function findGroup(members: readonly Member[]): string | undefined {
+  const learner = members.find(({ role }) => role === 'learner');
+  return learner && groupOf(learner);
 }
 
 /** Throws FAILED_PRECONDITION if no cluster could run in the new layout. */
@@ -72,13 +80,20 @@ export function judgeLayout({ members, quorum: setting }: Layout): Survival {
   const quorum = quorumSystem(setting, acceptor);
   const add = members.map(({ role, id, address, zone = '' }) => ({ role, id, address, zone, isPinned: false }));
   const list = applyChange(NO_MEMBERS, { add });
-  const working = { acceptor, proposer, learner, holders: [] };
+  // Only the learners of one group hold a store, so the cluster survives no more than its smallest group does.
+  const groups = Array.from(
+    Map.groupBy(members.filter(({ role }) => role === 'learner'), groupOf),
+    ([name, own]) => ({ name, ids: idsIn(own, 'learner') }),
+  ).sort((a, b) => a.ids.length - b.ids.length);
+  const fewest = groups[0]?.ids.length ?? 0;
+  const where = groups.length > 1 ? `in group ${groups[0]?.name ?? ''}, ` : '';
+  const working = { acceptor, proposer, learner, holders: groups.map(({ ids }) => ids) };
   return {
     acceptors: acceptor.length,
     learners: learner.length,
-    machines: Math.max(0, Math.min(toleratedLosses(quorum), learner.length - 1)),
+    machines: Math.max(0, Math.min(toleratedLosses(quorum), fewest - 1)),
     zones: listZones(list).filter((zone) => findZoneRisk(zone, list, { ids: acceptor, quorum }, working) === undefined),
-    warning: learner.length < recommendedLearners(quorum) ? fewLearnersText(quorum, learner.length) : undefined,
+    warning: fewest < recommendedLearners(quorum) ? where + fewLearnersText(quorum, fewest) : undefined,
   };
 }
 

@@ -1,5 +1,6 @@
 /** What `host add`, `host replace`, `host remove` and `zone lost` share: the plan, the question, and the cluster directory before and after the steps. */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { addMembers, removeMembers } from '../../../shared/ops/directory/changes.ts';
 import type { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
 import { groupByHost } from '../../../shared/ops/directory/hosts.ts';
@@ -11,13 +12,14 @@ import { EXIT, PartialError } from '../exit.ts';
 import { requireYes } from '../io.ts';
 import { openCluster } from './cluster.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
-import { changeLayout, compareLayouts, judgeLayout } from './layout.ts';
+import { changeLayout, compareLayouts, findGroup, judgeLayout } from './layout.ts';
 import type { Layout } from './layout.ts';
 import { listNames, Steps } from './steps.ts';
 import type { HostChange, Report } from './steps.ts';
 
 export interface HostOptions extends ClusterOptions {
   readonly witness?: readonly string[];
+  readonly group?: string;
   readonly quorum?: string;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -94,7 +96,8 @@ function describeChange({ add, remove, renew }: HostChange): string[] {
   const lines = (verb: string, members: readonly Member[]): string[] =>
     Array.from(groupByHost(members), ([host, own]) => {
       const zone = own[0]?.zone === undefined ? '' : ` in zone ${own[0].zone}`;
-      return `${verb} ${host}${zone}: ${listNames(own)}`;
+      const group = findGroup(own) ?? DEFAULT_GROUP;
+      return `${verb} ${host}${zone}: ${listNames(own)}${group === DEFAULT_GROUP ? '' : ` of group ${group}`}`;
     });
   return [...lines('Add', add), ...lines('Remove', remove), ...lines('Begin with empty disks on', renew)];
 }

@@ -4,13 +4,14 @@ import { parseEnv } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { ROLES } from '../../client/local-ports.ts';
 import type { RoleName } from '../../client/local-ports.ts';
+import { DEFAULT_GROUP, groupOf } from '../../membership/groups.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import { hostPortText } from '../../process/config/values.ts';
 import { revokedLines } from '../cert/keys.ts';
 import { textIn } from '../cert/read.ts';
 import { UsageError } from '../usage.ts';
 import type { ClusterDirectory } from './directory.ts';
-import { groupByHost, placeMembers } from './hosts.ts';
+import { groupByHost, placeMembers, requireSameGroup, withGroup } from './hosts.ts';
 import type { NamedHost } from './hosts.ts';
 import { formatMembers, hostOf, learnersBeside, nameOf, parseMembers, variableOf } from './members.ts';
 import { isBound } from './record.ts';
@@ -64,6 +65,7 @@ export async function settleHosts(
     named.find(({ host }) => !known.includes(host)),
     known.find((host) => !named.some((each) => each.host === host)),
   ];
+  if (isBound(record)) for (const each of named) requireSameGroup(each, groupByHost(present).get(each.host) ?? []);
   if (added === undefined && missing === undefined && (isBound(record) || record.isAdopted))
     await settle(directory, record);
   else if (isBound(record)) {
@@ -75,13 +77,15 @@ export async function settleHosts(
   } else {
     if (named.every(({ roles }) => !roles.includes('learner')))
       throw new UsageError('name at least one host that is no witness');
+    if (named.every((host) => !host.roles.includes('learner') || groupOf(host) !== DEFAULT_GROUP))
+      throw new UsageError('leave at least one host in the default group: the default store begins there');
     const placed = named.flatMap((host, at) => placeMembers(host, at + 1, []));
     const [acceptors = '', proposers = '', learners = ''] = ROLES.map((role) => formatMembers(role, placed));
     await settle(directory, record, { acceptors, proposers, learners });
   }
   const members = directory.members.map((member) => {
-    const zone = named.find(({ host }) => host === hostOf(member))?.zone;
-    return zone === undefined ? member : { ...member, zone };
+    const { zone, group } = named.find(({ host }) => host === hostOf(member)) ?? {};
+    return withGroup(zone === undefined ? member : { ...member, zone }, group);
   });
   directory.save({ ...(directory.record as ClusterRecord), members });
 }
@@ -127,10 +131,10 @@ export async function presentMembers(directory: ClusterDirectory): Promise<Membe
     const [, role, id] = /^(\w+)-(\d+)$/.exec(name) ?? [];
     const peer = first.find((member) => member.role === role);
     if (peer === undefined || host === undefined || listed.some((member) => nameOf(member) === name)) return [];
-    const { SYNOD_LISTEN, SYNOD_ZONE: zone } = parseEnv(textIn(join(directory.where(name), 'member.env')) ?? '');
+    const { SYNOD_LISTEN, SYNOD_ZONE: zone, SYNOD_GROUP: group } = parseEnv(textIn(join(directory.where(name), 'member.env')) ?? '');
     const port = Number(/\d+$/.exec(SYNOD_LISTEN ?? peer.address));
     const member = { role: peer.role, id: Number(id), address: hostPortText({ host, port }), ...(zone && { zone }) };
-    return isRevoked(member) ? [] : [member];
+    return isRevoked(member) ? [] : [withGroup(member, group === '' ? undefined : group)];
   });
   return [...listed, ...unlisted];
 }

@@ -1,7 +1,9 @@
 /** Hosts as an operator names them. A host is a machine, and its members are those whose addresses name it. */
 import { isIPv6 } from 'node:net';
+import { SynodError } from '../../base/errors.ts';
 import { DEFAULT_PORT_BASE, FIRST_PORT, ROLES } from '../../client/local-ports.ts';
 import type { RoleName } from '../../client/local-ports.ts';
+import { DEFAULT_GROUP, GROUP_FORM, GROUP_NAME, groupOf } from '../../membership/groups.ts';
 import { ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
 import { hostsOf } from '../cert/names.ts';
 import { UsageError } from '../usage.ts';
@@ -12,6 +14,8 @@ export interface NamedHost {
   readonly host: string;
   readonly zone: string | undefined;
   readonly roles: readonly RoleName[];
+  /** The group of its learner. Undefined if none was named. */
+  readonly group?: string | undefined;
 }
 
 /** Reads `HOST` or `ZONE=HOST`. A witness has only an acceptor. Throws UsageError. */
@@ -29,12 +33,50 @@ export function parseHosts(hosts: readonly string[], witnesses: readonly string[
   return named;
 }
 
+/** Puts hosts into groups, each given as `GROUP=HOST,…`. Throws UsageError. */
+export function assignGroups(named: readonly NamedHost[], given: readonly string[]): NamedHost[] {
+  const groups = new Map<string, string>();
+  for (const each of given) {
+    const [, group = '', list] = /^(.*?)=(.*)$/.exec(each) ?? [];
+    if (list === undefined) throw new UsageError(`--group must be GROUP=HOST,…, not ${JSON.stringify(each)}`);
+    for (const host of hostsOf(list.split(','))) {
+      if (!named.some((other) => other.host === host && other.roles.includes('learner')))
+        throw new UsageError(`--group names ${host}, which is none of the hosts with a learner`);
+      if (groups.has(host)) throw new UsageError(`--group names ${host} twice`);
+      groups.set(host, parseGroup(group));
+    }
+  }
+  return named.map((each) => ({ ...each, group: groups.get(each.host) }));
+}
+
+/** Throws UsageError. */
+export function parseGroup(group: string): string {
+  if (GROUP_NAME.test(group)) return group;
+  throw new UsageError(`the name of a group must be ${GROUP_FORM}, not ${JSON.stringify(group)}`);
+}
+
+/** The member in this group. Only a learner has one, and the default group is not recorded. */
+export function withGroup({ group: old, ...member }: Member, group = old): Member {
+  return member.role !== 'learner' || group === undefined || group === DEFAULT_GROUP ? member : { ...member, group };
+}
+
+/** Throws ALREADY_EXISTS if a host names another group than its learner has. The stores of the old group would lose a holder. */
+export function requireSameGroup({ host, group }: NamedHost, members: readonly Member[]): void {
+  const learner = members.find((member) => member.role === 'learner' && groupOf(member) !== (group ?? groupOf(member)));
+  if (learner !== undefined)
+    throw new SynodError(
+      'ALREADY_EXISTS',
+      `the learner on ${host} is in group ${groupOf(learner)} already. To change that, remove the host and add it again with empty disks`,
+    );
+}
+
 /** The members of a new host. They all get `id`, and the ports that the `present` members of their roles have. */
-export function placeMembers({ host, zone, roles }: NamedHost, id: number, present: readonly Member[]): Member[] {
+export function placeMembers({ host, zone, roles, group }: NamedHost, id: number, present: readonly Member[]): Member[] {
   return roles.map((role) => {
     const address = present.find((member) => member.role === role && member.address !== '')?.address;
     const port = address === undefined ? DEFAULT_PORT_BASE + FIRST_PORT[role] : Number(/\d+$/.exec(address));
-    return { role, id, address: `${isIPv6(host) ? `[${host}]` : host}:${port}`, ...(zone !== undefined && { zone }) };
+    const own = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
+    return withGroup({ role, id, address: own, ...(zone !== undefined && { zone }) }, group);
   });
 }
 

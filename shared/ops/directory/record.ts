@@ -12,6 +12,8 @@ const member = z.object({
   id: z.int().positive(),
   address: z.string(),
   zone: z.string().optional(),
+  /** The group of a learner that is not in the default group. */
+  group: z.string().optional(),
   /** `host add` has written its directory, and has not finished yet. */
   isJoining: z.literal(true).optional(),
 });

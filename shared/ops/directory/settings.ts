@@ -48,6 +48,7 @@ export function deriveFiles(dir: string, shared: string, members: readonly Membe
       SYNOD_ID: String(member.id),
       SYNOD_LISTEN: member.address.replace(/^.*(?=:)/, listenHost(member)),
       ...(member.zone !== undefined && { SYNOD_ZONE: member.zone }),
+      ...(member.group !== undefined && { SYNOD_GROUP: member.group }),
       ...store,
       ...tls,
     });

@@ -2,7 +2,7 @@
 import { parseEnv } from 'node:util';
 import { describe, expect, test } from '@jest/globals';
 import { changeLayout, describeSurvival, judgeLayout } from '../../../services/cli/hosts/layout.ts';
-import { parseHosts, placeMembers } from '../../../shared/ops/directory/hosts.ts';
+import { assignGroups, parseHosts, placeMembers } from '../../../shared/ops/directory/hosts.ts';
 import { ctl, initDirectory } from '../../support/init-directory.ts';
 
 const { pathOf, init, read, record, mark, all, changedBy } = initDirectory();
@@ -30,7 +30,16 @@ describe('init with hosts', () => {
     expect(record().members).toContainEqual({ role: 'learner', id: 3, address: 'c.invalid:7301', zone: 'z' });
   });
 
+  test('puts learners into groups, which a later run need not name again', async () => {
+    expect(await init(...HOSTS, '--group', 'blue=b.invalid,c.invalid')).toMatchObject({ code: 0 });
+    const groupOf = (name: string) => parseEnv(read(`${name}/member.env`))['SYNOD_GROUP'];
+    expect(['learner-1', 'learner-2', 'proposer-2'].map(groupOf)).toEqual([undefined, 'blue', undefined]);
+    mark({ isFinished: true });
+    expect(await changedBy(() => init(...HOSTS))).toEqual([]);
+  });
+
   test.each([
+    [[...HOSTS, '--group', 'blue=a.invalid'], 'the learner on a.invalid is in group default already'],
     [[...HOSTS, 'd.invalid'], 'd.invalid is none of them: add it with synodctl host add'],
     [HOSTS.slice(1), 'a.invalid is not named: name it, or remove it with synodctl host remove'],
   ])('refuses %j for a running cluster, with the remedy', async (hosts, remedy) => {
@@ -45,6 +54,11 @@ describe('init with hosts', () => {
     [[...HOSTS, 'a.invalid'], 'a.invalid is named twice'],
     [['east coast=a.invalid', ...HOSTS.slice(1)], 'the zone in "east coast=a.invalid" must be'],
     [HOSTS.slice(1), 'a cluster has 3 to 7'],
+    [[...HOSTS, '--group', 'blue'], '--group must be GROUP=HOST'],
+    [[...HOSTS, '--group', 'Blue=a.invalid'], 'the name of a group must be'],
+    [[...HOSTS, '--group', 'blue=d.invalid'], 'none of the hosts with a learner'],
+    [[...HOSTS, '--group', 'blue=a.invalid', '--group', 'red=a.invalid'], 'names a.invalid twice'],
+    [[...HOSTS, '--group', `blue=${HOSTS.join()}`], 'at least one host in the default group'],
     [HOSTS.flatMap((host) => ['--witness', host]), 'at least one host that is no witness'],
     [[...HOSTS, '--learners', '1=a.invalid:7301'], 'name either hosts'],
   ])('refuses %j, and writes nothing', async (args, why) => {
@@ -60,8 +74,8 @@ test('a command for hosts refuses a directory that init has not made', async () 
 });
 
 describe('a layout', () => {
-  const layoutOf = (hosts: string, witnesses: string[] = []) => ({
-    members: parseHosts(hosts.split(' '), witnesses).flatMap((host, at) => placeMembers(host, at + 1, [])),
+  const layoutOf = (hosts: string, witnesses: string[] = [], groups: string[] = []) => ({
+    members: assignGroups(parseHosts(hosts.split(' '), witnesses), groups).flatMap((host, at) => placeMembers(host, at + 1, [])),
     quorum: 'majority',
   });
 
@@ -75,6 +89,16 @@ describe('a layout', () => {
     ['x=a', ['y=b', 'z=c'], 'the loss of zone y or z'],
   ])('of %s with the witnesses %j survives %s', (hosts, witnesses, survived) => {
     expect(describeSurvival(judgeLayout(layoutOf(hosts, witnesses)))).toBe(survived);
+  });
+
+  test.each([
+    ['a b c d e', 'blue=e', 'no loss for certain', 'blue'],
+    ['x=a x=b y=c y=d z=e', 'blue=a,b', 'the loss of any 1 machine, or of zone y or z', 'blue'],
+    ['x=a x=b y=c y=d z=e', 'blue=a,c,e', 'the loss of any 1 machine, or of zone x, y or z', 'default'],
+  ])('of %s with the group %s survives only what each group does: %s', (hosts, group, survived, smallest) => {
+    const survival = judgeLayout(layoutOf(hosts, [], [group]));
+    expect(describeSurvival(survival)).toBe(survived);
+    expect(survival.warning).toMatch(`in group ${smallest}, these acceptors need 4 learners`);
   });
 
   test.each([
