@@ -5,7 +5,13 @@ import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
 import { isLastChange } from '../../../shared/ops/configuration/progress.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { revokedMembers } from '../../../shared/ops/directory/founding.ts';
-import { groupByHost, parseGroup, parseHosts, placeMembers, requireSameGroup } from '../../../shared/ops/directory/hosts.ts';
+import {
+  groupByHost,
+  parseGroup,
+  parseHosts,
+  placeMembers,
+  requireSameGroup,
+} from '../../../shared/ops/directory/hosts.ts';
 import type { NamedHost } from '../../../shared/ops/directory/hosts.ts';
 import type { Member } from '../../../shared/ops/directory/record.ts';
 import { gather } from '../../../shared/ops/gather.ts';
@@ -129,7 +135,12 @@ export async function replaceHost(args: readonly string[], options: HostOptions,
       `${next.host} is a host of this cluster already. Name a new machine, or take ${old.host} out with synodctl host remove`,
     );
   const roles = [...new Set(remove.map(({ role }) => role))];
-  const add = hosts.place({ host: next.host, zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone), roles, group: findGroup(remove) });
+  const add = hosts.place({
+    host: next.host,
+    zone: next.zone ?? (isBegun ? undefined : remove[0]?.zone),
+    roles,
+    group: findGroup(remove),
+  });
   return changeHosts(hosts.cluster, hosts.layout, { add, remove }, options);
 }
 
@@ -167,8 +178,16 @@ export async function listHosts(options: HostOptions, io: Io): Promise<number> {
   });
   if (cluster.context.json) for (const row of rows) io.out(JSON.stringify(row));
   else {
-    const cells = rows.map(({ host, zone, group, members: own, state }) => [host, zone ?? '–', group ?? '–', listNames(own), state]);
-    for (const line of table(['host', 'zone', 'group', 'members', 'state'], cells)) io.out(line);
+    const hasGroups = layout.members.concat(joining).some(({ group }) => group !== undefined);
+    const cells = rows.map(({ host, zone, group, members: own, state }) => [
+      host,
+      zone ?? '–',
+      ...(hasGroups ? [group ?? '–'] : []),
+      listNames(own),
+      state,
+    ]);
+    for (const line of table(['host', 'zone', ...(hasGroups ? ['group'] : []), 'members', 'state'], cells))
+      io.out(line);
     io.out('');
     if (joining.length > 0) io.out('To finish a change, run its command again. To give a new host up, remove it.');
     io.out(showLine(`While all run, the cluster survives ${describeSurvival(judgeLayout(layout))}.`));
