@@ -50,9 +50,9 @@ export class Scheduler {
     return !this.#isOver();
   }
 
-  /** Does short work at once, or in a later tick. The work of one client in one lane keeps its order. */
-  do(lane: Lane, client: string, work: () => void): void {
-    if (this.hasTime(lane) || this.#goesFirst(lane, client)) work();
+  /** Does short work at once, or in a later tick. The work of one client in one lane keeps its order. `tenant` is for work that waits under another name. */
+  do(lane: Lane, client: string, work: () => void, tenant?: string): void {
+    if (this.hasTime(lane) || this.#goesFirst(lane, tenant ?? tenantOf(client))) work();
     else this.#lanes[lane].push(client, work);
   }
 
@@ -101,8 +101,7 @@ export class Scheduler {
    * A tenant with nothing waiting gets one piece of work done at once in each tick, as a sparse flow does in fq_codel. Otherwise every
    * step of a quiet store's request would wait for a slice of a busy one.
    */
-  #goesFirst(lane: Lane, client: string): boolean {
-    const tenant = tenantOf(client);
+  #goesFirst(lane: Lane, tenant: string): boolean {
     if (tenant === '' || this.#lanes[lane].has(tenant) || this.#wentFirst.has(lane + tenant)) return false;
     return this.#wentFirst.add(lane + tenant).size <= FIRST_MAX;
   }

@@ -184,8 +184,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'an acceptor that was away keeps an ended log',
-    find: 'if (this.ended.has(message.log)) this.ended.remind(acceptor, message.log);\n        else this.applier.heard(acceptor, message);',
-    replace: 'if (!this.ended.has(message.log)) this.applier.heard(acceptor, message);',
+    find: 'if (this.ended.has(message.log)) this.ended.remind(acceptor, message.log);',
+    replace: 'if (this.ended.has(message.log)) return;',
     isSeldom: true,
   },
   {
@@ -283,8 +283,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a digest at the end of a log is compared with the one at the last checkpoint',
-    find: 'const mine = this.#digestAt(log, slot);',
-    replace: 'const mine = this.#digestAt(log, slot - (slot % this.#node.replica.checkpointSlots));',
+    find: 'log) ? this.#digestAt(log, slot) : undefined;',
+    replace: 'log) ? this.#digestAt(log, slot - (slot % this.#node.replica.checkpointSlots)) : undefined;',
   },
   {
     name: 'a leader begins below what its promises report',

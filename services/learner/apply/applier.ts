@@ -6,7 +6,6 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { clientOf } from '../../../shared/base/tenant-queue.ts';
 import { isStoreLog } from '../../../shared/machine/stores.ts';
 import type { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
@@ -194,7 +193,7 @@ export class Applier {
     const { work } = log;
     if (work === undefined || work.isScheduled || this.#isStopped || this.#waitsForMemory(log)) return;
     work.isScheduled = true;
-    this.#ports.scheduler.do(laneOf(work), clientFor(log), () => {
+    const apply = (): void => {
       try {
         if (!this.#isStopped) this.#apply(log, work);
       } catch (error) {
@@ -202,7 +201,10 @@ export class Applier {
         this.#ports.onFatal(error);
       }
       for (const listener of this.#onProgress) listener();
-    });
+    };
+    // The scheduler sees two clients, so that thousands of logs of one kind do not delay one of the other.
+    const client = log.name.startsWith(RESERVED_LOG_PREFIX) ? 'machines' : 'plain logs';
+    this.#ports.scheduler.do(laneOf(work), client, apply, isStoreLog(log.name) ? log.name : undefined);
   }
 
   /** Applies a log for as long as the scheduler has time. */
@@ -328,12 +330,6 @@ export class Applier {
     const logs = backlog.isFull ? [...machine.names()] : Array.from(this.#busy, ({ name }) => name);
     return logs.filter((log) => !backlog.hasRoomFor(log));
   }
-}
-
-/** Each store is a tenant. The other logs are two clients, so that thousands of one kind do not delay one of the other. */
-function clientFor({ name }: FollowedLog): string {
-  if (isStoreLog(name)) return clientOf(name, 'log');
-  return name.startsWith(RESERVED_LOG_PREFIX) ? 'machines' : 'plain logs';
 }
 
 /** A long command shares its time with clients, because it may never end. */

@@ -860,8 +860,10 @@ describe('operating', () => {
       name: 'store',
       failure: '',
       isFull,
+      groups: ['default'],
+      copiedBytes: 0,
     }));
-    stores.push({ number: 3, url: '', name: 'store', failure: 'its port is in use', isFull: false });
+    stores.push({ ...stores[0]!, number: 3, url: '', name: 'store', failure: 'its port is in use', isFull: false });
     const said = {
       ...LearnerServiceStatusResponse.decode(new Uint8Array(0)),
       stalled: ['synod.machine.store.1'],

@@ -107,13 +107,17 @@ test('learners alone tell neither the watermark nor the leader of a log', () => 
 });
 
 test('a store lists the address of a learner once, although that one has answered twice', () => {
-  const stores = [{ number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false }];
+  const stores = [
+    { number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false, groups: ['default'] },
+  ];
   const learners = ['a:1', 'b:1'].map((address) => ({ address, stores, stopped: [], lacking: [] }));
   expect(placesOf({ number: 1 } as never, learners as never).urls).toEqual(['http://a:2379']);
 });
 
 test('a store has no address at a learner that has stopped its log', () => {
-  const stores = [{ number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false }];
+  const stores = [
+    { number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false, groups: ['default'] },
+  ];
   const at = (...logs: string[]) =>
     placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: logs.map((log) => ({ log })), lacking: [] }]);
   expect(at('other')).toEqual({ urls: ['http://a:2379'], notServed: [] });
@@ -121,14 +125,18 @@ test('a store has no address at a learner that has stopped its log', () => {
 });
 
 test('a store has no address at a learner that lacks dropped values of its log', () => {
-  const stores = [{ number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false }];
+  const stores = [
+    { number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false, groups: ['default'] },
+  ];
   const at = (log: string) => placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [log] }]);
   expect(at('other').urls).toEqual(['http://a:2379']);
   expect(at(storeLog(1))).toEqual({ urls: [], notServed: [expect.stringContaining('it lacks values')] });
 });
 
 test('a store has no address at a learner of another cluster', () => {
-  const stores = [{ number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false }];
+  const stores = [
+    { number: 1, name: 'default', url: 'http://a:2379', failure: '', isFull: false, groups: ['default'] },
+  ];
   expect(placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [], isOther: true }])).toEqual({
     urls: [],
     notServed: [expect.stringContaining('another cluster')],

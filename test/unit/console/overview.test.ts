@@ -275,7 +275,7 @@ test.each([
   [{ isFull: false, failure: 'its port is in use' }, ['store-unserved learner-1']],
   [{ isFull: false, failure: '' }, []],
 ])('a store with %j has these troubles: %j', (store, expected) => {
-  const world = { says: { l1: { stores: [{ number: 1, name: 'default', url: '', ...store }] } } };
+  const world = { says: { l1: { stores: [{ number: 1, name: 'default', url: '', groups: ['default'], ...store }] } } };
   expect(keys(after(world, world, world))).toEqual(expected);
 });
 

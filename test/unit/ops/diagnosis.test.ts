@@ -153,6 +153,7 @@ function cluster({
               {
                 number: 2,
                 name: 'shop',
+                groups: ['default'],
                 isFull: full.includes('shop') || stale.includes(each.name),
                 url: '',
                 failure: unserved[each.name]?.includes('shop') === true ? 'its port is in use' : '',
