@@ -176,7 +176,7 @@ its name as `group`, and the end of its StatefulSet's name as `suffix`.
 {{- $_ := set $default "replicas" ($default.replicas | default $enough) }}
 {{- $groups := list $default }}
 {{- range $group, $own := .Values.learners.groups }}
-{{- /* With --reuse-values, a group is removed by setting it to null. */}}
+{{- /* A later file of values removes a group by setting it to null. */}}
 {{- if $own }}
 {{- $groups = append $groups (mergeOverwrite (deepCopy $default) $own (dict "group" $group "suffix" (print "learner-" $group))) }}
 {{- end }}
