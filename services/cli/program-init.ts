@@ -23,7 +23,7 @@ export function initCommand(program: Command, add: Add, io: Io, done: (code: num
     .option(
       '--group <group=hosts>',
       'put the learners of these hosts into a group: GROUP=HOST,…; may be repeated',
-      (group: string, before: readonly string[] = []): string[] => [...before, group],
+      (group: string, before: readonly string[] | undefined): string[] => [...(before ?? []), group],
     )
     .option(
       '--acceptors <list>',
