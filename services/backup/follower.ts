@@ -1,6 +1,7 @@
 /**
- * Writes a backup. In each round it lists the logs of one learner, and writes what is new in them as a segment. It asks
- * as a learner that is behind would, but nobody counts it as a voter or a holder, and nobody waits for it.
+ * Writes a backup. In each round it lists the logs of one learner of each group, and writes what is new in them as a segment. It asks
+ * as a learner that is behind would, but nobody counts it as a voter or a holder, and nobody waits for it. Every segment is a point of the
+ * whole cluster, so none is written while a group with a store cannot be read.
  */
 import type { Clock } from '../../shared/base/clock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -14,10 +15,12 @@ import type { Frame } from '../../shared/backup/file.ts';
 import { LABEL, readLabel } from '../../shared/backup/label.ts';
 import type { Target } from '../../shared/backup/target.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
+import type { Placement } from '../../shared/membership/groups.ts';
 import { newId } from '../../shared/process/clock.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
+import { GroupedSource, Uncovered } from './groups.ts';
 import { framesOf } from './learner.ts';
-import type { Learner, Listing } from './learner.ts';
+import type { Learner, Listing, Source } from './learner.ts';
 import { claim, FILE_WEIGHT, resume } from './resume.ts';
 import type { Position } from './resume.ts';
 import { prune } from './retention.ts';
@@ -79,8 +82,12 @@ export class Follower {
   #tried = 0;
   #listingMs = 0;
   #writtenAt = -Infinity;
+  /** The placements as of the last segment, in JSON. Undefined if they are not known. */
+  #recorded: string | undefined;
+  /** Which stores cannot be read, until a listing succeeds. A round that begins at a learner of their group fails without naming them. */
+  #uncovered: string | undefined;
   /** The snapshot that is being written, or that waits for the segment that completes it. */
-  #snapshot: { readonly learner: Learner; taken?: Snapshot } | undefined;
+  #snapshot: { readonly learner: Source; taken?: Snapshot } | undefined;
   #snapshotAfter = -Infinity;
   /** Snapshots and retention, one after the other. Rounds go on meanwhile. */
   #background: Promise<void> = Promise.resolve();
@@ -148,14 +155,14 @@ export class Follower {
   /** Writes one segment, if one is due. False if that failed; the next round then asks another learner. Rejects as `run`. */
   async round(): Promise<boolean> {
     try {
-      const { open, connected, among } = await this.#connect();
+      const { connected, among } = await this.#connect();
       if (this.#cluster === '') await this.#takeTarget(await connected.cluster());
       await this.#checkSnapshot();
       // Once all learners have been tried, a log that is in trouble everywhere must not hold up the others.
       const { number } = this.#position;
       await this.#follow(connected, this.#tried < among && among > 1);
       // It has the number of the segment that was just written.
-      if (this.#position.number > number && this.#isSnapshotDue()) this.#beginSnapshot(open());
+      if (this.#position.number > number && this.#isSnapshotDue()) this.#beginSnapshot(connected.fork());
       this.#tried = 0;
       this.#failures.delete('segment');
       return true;
@@ -163,8 +170,9 @@ export class Follower {
       if (this.#stop.signal.aborted) return false;
       if (!(error instanceof SynodError) || error instanceof Refusal || (this.#cluster === '' && isWrongSetup(error)))
         throw error;
+      if (error instanceof Uncovered) this.#uncovered = error.message;
       // A learner that restarts is no failure of the backup as long as another one can still be asked.
-      this.#fail('segment', error.message, ++this.#tried > (this.#learner?.among ?? 0));
+      this.#fail('segment', this.#uncovered ?? error.message, ++this.#tried > (this.#learner?.among ?? 0));
       if (isFull(error) && this.#cluster !== '') this.#queuePrune();
       this.#mustMove = true;
       return false;
@@ -194,10 +202,11 @@ export class Follower {
     if (this.#learner !== undefined && !this.#mustMove) return this.#learner;
     this.#learner?.connected.close();
     const all = await this.#ports.findLearners();
-    const open = all[this.#turn++ % all.length];
+    const at = this.#turn++ % all.length;
+    const [open, ...others] = [...all.slice(at), ...all.slice(0, at)];
     if (open === undefined || this.#stop.signal.aborted) throw new SynodError('UNAVAILABLE', 'no learner is known');
     this.#mustMove = false;
-    return (this.#learner = { open, connected: open(), among: all.length });
+    return (this.#learner = { connected: new GroupedSource(open, others), among: all.length });
   }
 
   async #takeTarget(cluster: string): Promise<void> {
@@ -229,13 +238,14 @@ export class Follower {
   }
 
   /** `isChoosy`: rejects if another learner may have more. */
-  async #follow(learner: Learner, isChoosy: boolean): Promise<void> {
+  async #follow(learner: Source, isChoosy: boolean): Promise<void> {
     const { clock, unixMs, log } = this.#ports;
     const position = this.#position;
     // Only a listing that is later than the snapshot knows of the logs that ended while it was taken.
     const taken = this.#snapshot?.taken;
     const began = clock.now();
     const listing = await learner.list(this.#cluster);
+    this.#uncovered = undefined;
     const time = unixMs();
     this.#listingMs = clock.now() - began;
     const logs = listing.logs.filter(({ log: name, applied }) => applied > 0 && !isProbeLog(name));
@@ -259,14 +269,16 @@ export class Follower {
     const isCovered = ([name, end]: [string, number]): boolean =>
       !ends.has(name) || Math.max(endOf(name), applied.get(name) ?? 0) >= end;
     const completes = taken !== undefined && [...taken.ends].every(isCovered) ? taken : undefined;
-    const isIdle = news.length === 0 && completes === undefined && !this.#isSnapshotDue();
+    const { placements } = listing;
+    const isMoved = JSON.stringify(placements) !== this.#recorded;
+    const isIdle = news.length === 0 && !isMoved && completes === undefined && !this.#isSnapshotDue();
     if (!isIdle || clock.now() - this.#writtenAt >= IDLE_MS)
-      await this.#writeSegment(learner, { time, news, ends, completes });
+      await this.#writeSegment(learner, { time, news, ends, completes, placements, isMoved });
   }
 
   /** Forgets the logs that were ended. Returns in which other one the learner is behind the backup, if in any. */
   async #behind(
-    learner: Learner,
+    learner: Source,
     applied: ReadonlyMap<string, number>,
     ends: Map<string, number>,
   ): Promise<string | undefined> {
@@ -288,7 +300,8 @@ export class Follower {
     position.ends = ends;
   }
 
-  async #writeSegment(learner: Learner, { time, news, ends, completes }: Round): Promise<void> {
+  async #writeSegment(learner: Source, round: Round): Promise<void> {
+    const { time, news, ends, completes, placements, isMoved } = round;
     const position = this.#position;
     const cluster = this.#cluster;
     const reached = new Map<string, number>();
@@ -308,9 +321,13 @@ export class Follower {
       const hasAllEnds = completes !== undefined || (position.number + 1) % ALL_ENDS_EVERY === 0;
       const named = hasAllEnds ? new Map([...ends, ...reached]) : reached;
       const revisions = completes && [...completes.revisions];
-      yield { $case: 'index', value: { cluster, ends: [...named], hasAllEnds, revisions } };
+      const placed = isMoved || hasAllEnds ? placements : undefined;
+      yield { $case: 'index', value: { cluster, ends: [...named], hasAllEnds, revisions, placements: placed } };
     }
+    // A write that seems to fail may leave its file, with placements that the next segment must correct.
+    if (isMoved) this.#recorded = undefined;
     await this.#write({ time, isGap: false, completes: completes?.number }, frames());
+    this.#recorded = JSON.stringify(placements);
     for (const [log, end] of reached) ends.set(log, end);
     if (completes !== undefined) this.#complete(completes, time);
     if (position.base === undefined) return;
@@ -336,10 +353,10 @@ export class Follower {
     return Math.abs(this.#ports.unixMs() - base.time) >= this.#settings.snapshotMs;
   }
 
-  #beginSnapshot(learner: Learner): void {
+  #beginSnapshot(learner: Source): void {
     const { target, clock } = this.#ports;
     const after = { number: this.#position.number, ends: new Map(this.#position.ends) };
-    const snapshot: { readonly learner: Learner; taken?: Snapshot } = (this.#snapshot = { learner });
+    const snapshot: { readonly learner: Source; taken?: Snapshot } = (this.#snapshot = { learner });
     // Expired files go first, because the disk may have no room for the snapshot beside them.
     this.#queuePrune();
     this.#inBackground('snapshot', async () => {
@@ -407,8 +424,7 @@ export class Follower {
 }
 
 interface Chosen {
-  readonly open: () => Learner;
-  readonly connected: Learner;
+  readonly connected: GroupedSource;
   /** How many learners there are. */
   readonly among: number;
 }
@@ -419,6 +435,9 @@ interface Round {
   readonly news: Listing['logs'];
   readonly ends: Map<string, number>;
   readonly completes: Snapshot | undefined;
+  readonly placements: readonly Placement[];
+  /** Whether the placements may differ from those of the last segment. */
+  readonly isMoved: boolean;
 }
 
 /** At the start, these mean a wrong setting, a wrong credential or a wrong target. */

@@ -6,6 +6,9 @@ import { clientHeader } from '../../shared/client/client.ts';
 import { errorReader, messagesOf } from '../../shared/client/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { securedBy } from '../../shared/client/tls.ts';
+import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
+import type { StoresList } from '../../shared/machine/stores.ts';
+import { groupOf } from '../../shared/membership/groups.ts';
 import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
@@ -45,7 +48,8 @@ export class GrpcLearner implements Learner {
 
   async list(cluster: string): Promise<Listing> {
     const header = clientHeader(cluster);
-    const { process, stopped, lacking, stalled } = await this.#connection.unary(service.status, { header }, CALL);
+    const status = await this.#connection.unary(service.status, { header }, CALL);
+    const { process, stopped, lacking, stalled, members } = status;
     if (process?.failedChecks.some((check) => CURRENT.includes(check)) === true)
       throw new SynodError(
         'UNAVAILABLE',
@@ -58,8 +62,19 @@ export class GrpcLearner implements Learner {
       logs.push(...page.logs);
       more = page.more;
     }
+    const placements = members?.placements ?? [];
+    // If a move has ended between these calls, the pages lack a store that the placements still give to this learner.
+    const after = placements.length === 0 ? status : await this.#connection.unary(service.status, { header }, CALL);
+    if (after.members?.number !== members?.number)
+      throw new SynodError('UNAVAILABLE', `the list of members changed while ${this.address} listed its logs`);
     const log = stopped[0]?.log ?? lacking[0] ?? stalled[0];
-    return { logs, doubt: log === undefined ? undefined : `log "${log}" does not go on there` };
+    const doubt = log === undefined ? undefined : `log "${log}" does not go on there`;
+    return { logs, doubt, group: groupOf(status), placements };
+  }
+
+  async stores(cluster: string): Promise<StoresList> {
+    const request = { header: clientHeader(cluster), machine: 'stores', question: encodeJson({}), linearizable: false };
+    return decodeJson((await this.#connection.unary(service.ask, request, CALL)).answer) as StoresList;
   }
 
   async isEnded(cluster: string, log: string): Promise<boolean> {

@@ -2,6 +2,8 @@
 import { createHash } from 'node:crypto';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Frame } from '../../shared/backup/file.ts';
+import type { StoresList } from '../../shared/machine/stores.ts';
+import type { Placement } from '../../shared/membership/groups.ts';
 import { Parts, readChosen } from '../../shared/replica/parts.ts';
 import type { Copy } from '../../shared/replica/parts.ts';
 import type { CatchUpHeader, LearnerLog } from '../../shared/wire/gen/synod/v1/learner.ts';
@@ -13,9 +15,13 @@ export interface Listing {
   readonly logs: readonly Pick<LearnerLog, 'log' | 'first' | 'applied'>[];
   /** Why another learner may have more of some log. */
   readonly doubt: string | undefined;
+  /** The group of the learner. It lists only the stores that `placements` gives to this group. */
+  readonly group: string;
+  readonly placements: readonly Placement[];
 }
 
-export interface Learner {
+/** Where logs come from: one learner, or one of each group. */
+export interface Source {
   readonly address: string;
   /** The id of its cluster. Rejects with PERMISSION_DENIED unless the caller may take copies. */
   cluster(): Promise<string>;
@@ -28,12 +34,17 @@ export interface Learner {
   close(): void;
 }
 
+export interface Learner extends Source {
+  /** The list of stores, as far as this learner has applied it. */
+  stores(cluster: string): Promise<StoresList>;
+}
+
 /**
  * The frames of a copy, whose sum is checked. Batches end at the slot `to`, if one is given. There are none if the log
  * was ended since it was listed.
  */
 export async function* framesOf(
-  learner: Learner,
+  learner: Source,
   cluster: string,
   question: Question,
   to = Infinity,

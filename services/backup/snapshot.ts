@@ -11,7 +11,7 @@ import { isStoreLog } from '../../shared/machine/stores.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { framesOf } from './learner.ts';
-import type { Learner } from './learner.ts';
+import type { Source } from './learner.ts';
 
 export interface Snapshot {
   readonly number: number;
@@ -26,7 +26,7 @@ export interface Snapshot {
 /** `after`: the segment that was just written, and where all logs end in it. */
 export async function takeSnapshot(
   target: Target,
-  learner: Learner,
+  learner: Source,
   cluster: string,
   after: { readonly number: number; readonly ends: ReadonlyMap<string, number> },
 ): Promise<Snapshot> {

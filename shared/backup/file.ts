@@ -11,6 +11,7 @@ import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { decodeJson, encodeJson } from '../machine/json.ts';
+import type { Placement } from '../membership/groups.ts';
 import { isWriteFailure } from '../replica/disk.ts';
 import type { CopyPart } from '../replica/parts.ts';
 import { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
@@ -26,6 +27,8 @@ export interface Index {
   readonly hasAllEnds: boolean;
   /** In a segment that completes a snapshot: the revisions of the stores in that snapshot. */
   readonly revisions?: ByLog | undefined;
+  /** The groups of the stores, in a segment that has all ends or follows a move. Releases without groups wrote none. */
+  readonly placements?: readonly Placement[] | undefined;
 }
 
 /** A copy is a header, and then its batches or its rows. */

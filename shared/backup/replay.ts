@@ -2,6 +2,7 @@
 import { atOnce } from '../kv/steps.ts';
 import { bytesEqual } from '../base/batch.ts';
 import { SynodError } from '../base/errors.ts';
+import type { Placement } from '../membership/groups.ts';
 import type { CopyIn } from '../replica/copies.ts';
 import { readChosen } from '../replica/parts.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -35,6 +36,8 @@ export class Replay {
   readonly digests = new Map<string, Digest>();
   /** How many digests were found to be right. */
   compared = 0;
+  /** The groups of the stores, as of the last file. */
+  placements: readonly Placement[] = [];
   readonly #catalog: Catalog;
   readonly #store: Replica;
   readonly #options: ReplayOptions;
@@ -67,6 +70,7 @@ export class Replay {
           await this.#saveIfMuch();
           continue;
         }
+        if ($case === 'index') this.placements = value.placements ?? this.placements;
         if (copy !== undefined && header !== undefined) this.#finish(copy, header, file);
         header = $case === 'header' && wants(value.log) ? value : undefined;
         copy = header === undefined ? undefined : this.#begin(header);

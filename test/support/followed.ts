@@ -17,8 +17,12 @@ import { Batch } from '../../shared/base/batch.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
 import { storeLog } from '../../shared/kv/log.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
-import { encodeJson } from '../../shared/machine/json.ts';
-import { machineLog, MACHINES, machinesByLog } from '../../shared/machine/machines.ts';
+import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
+import { machineLog, MACHINES, machinesByLog, STORES_LOG } from '../../shared/machine/machines.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import type { StoresList } from '../../shared/machine/stores.ts';
+import { DEFAULT_GROUP, owns } from '../../shared/membership/groups.ts';
+import type { Placement } from '../../shared/membership/groups.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Replica } from '../../shared/replica/replica.ts';
 import { ManualClock } from './manual-clock.ts';
@@ -40,11 +44,21 @@ export function followedLogs(
   return new FollowedLogs(replica, new PaxosLearner(majority(3), 0), silentLog, onStopChanged);
 }
 
+/** All learners share one replica, and each shows only the logs of its group. */
+export interface FollowedLearner {
+  readonly group: string;
+  isDown?: boolean;
+  /** What it goes by while it has not heard of the present placements. */
+  oldPlacements?: readonly Placement[] | undefined;
+}
+
 export class Followed {
   readonly store: Replica;
   /** The wall clock of the followers. */
   now = BEGIN;
   cluster = 'followed';
+  learners: FollowedLearner[] = [{ group: DEFAULT_GROUP }];
+  placements: readonly Placement[] = [];
   /** Called before each copy is begun. */
   onCopy: (log: string, isWhole: boolean) => void = () => undefined;
   readonly #clock = new ManualClock();
@@ -100,7 +114,7 @@ export class Followed {
   }
 
   follower(target: Target, settings: Partial<FollowerSettings> = {}): Follower {
-    const findLearners = () => Promise.resolve([(): Learner => this.#learner()]);
+    const findLearners = () => Promise.resolve(this.learners.map((each) => (): Learner => this.#learner(each)));
     return new Follower(
       { target, findLearners, log: silentLog, clock: this.#clock, unixMs: () => this.now },
       { intervalMs: 1_000, snapshotMs: Infinity, keepMs: Infinity, ...settings },
@@ -116,17 +130,30 @@ export class Followed {
     }
   }
 
-  #learner(): Learner {
+  #learner(learner: FollowedLearner): Learner {
     const { store } = this;
+    const { group } = learner;
+    const placements = (): readonly Placement[] => learner.oldPlacements ?? this.placements;
+    const isOwned = (log: string): boolean => owns({ placements: placements() }, group, log);
+    const requireAnswer = (log = ''): void => {
+      if (learner.isDown === true) throw new SynodError('UNAVAILABLE', 'the learner is down');
+      if (!isOwned(log)) throw new SynodError('UNAVAILABLE', `log "${log}" is in another group`);
+    };
     return {
       address: 'memory',
       cluster: () => Promise.resolve(this.cluster),
-      list: () => {
+      list: async () => {
+        requireAnswer();
         const logs = [...store.logs()].map(({ log, first, next }) => ({ log, first, applied: next }));
-        return Promise.resolve({ logs, doubt: undefined });
+        return { logs: logs.filter(({ log }) => isOwned(log)), doubt: undefined, group, placements: placements() };
       },
-      isEnded: (_cluster, log) => Promise.resolve(store.isEnded(log)),
+      stores: async () => decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList,
+      isEnded: async (_cluster, log) => {
+        requireAnswer(log);
+        return store.isEnded(log);
+      },
       copy: (_cluster, question) => {
+        requireAnswer(question.log);
         this.onCopy(question.log, question.whole);
         const parts = this.#source.parts(question);
         return { from: 'memory', parts: { next: async () => parts.next() }, close: () => void parts.return() };
