@@ -11,6 +11,7 @@ import { decodeJson, encodeJson } from '../machine/json.ts';
 import { STORES_LOG } from '../machine/machines.ts';
 import { DEFAULT_STORE } from '../machine/stores.ts';
 import type { StoreEntry, StoresList } from '../machine/stores.ts';
+import { groupsOf } from '../membership/groups.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import { isoTime, pointsOf } from './catalog.ts';
@@ -39,23 +40,23 @@ export interface StoreQuestion extends Work {
 const NOTHING = new Uint8Array(0);
 
 /**
- * Replays the store into a scratch folder, and lends it to `use`, with its entry in the list of stores at that point.
+ * Replays the store into a scratch folder, and lends it to `use`, with its entry in the list of stores and its group at that point.
  * Rejects with OUT_OF_RANGE if the backup does not have the point,
  * with NOT_FOUND if it does not have the store, and with DATA_LOSS or NOT_FOUND for a file.
  */
 export async function withStoreAt<T>(
   catalog: Catalog,
   question: StoreQuestion,
-  use: (store: StoreAt, log: string, entry: StoreEntry | undefined) => Promise<T>,
+  use: (store: StoreAt, log: string, entry: StoreEntry | undefined, group: string) => Promise<T>,
 ): Promise<T> {
   const { point } = question;
   const log = await logOfStore(catalog, question);
   const isListed = log !== storeLog(DEFAULT_STORE.number);
   const wants = (each: string): boolean => each === log || (isListed && each === STORES_LOG);
   const how = { ...question, ...(await wayTo(catalog, point, log)), wants };
-  return rebuild(catalog, how, ({ store, point: { time } }) => {
-    const entry = storesIn(store).find(({ number }) => storeLog(number) === log);
-    return use({ ...storeIn(store, log), time }, log, entry);
+  return rebuild(catalog, how, ({ store, point: { time }, replay }) => {
+    const entry = [DEFAULT_STORE, ...storesIn(store)].find(({ number }) => storeLog(number) === log);
+    return use({ ...storeIn(store, log), time }, log, entry, groupsOf(replay, log)[0] as string);
   });
 }
 

@@ -536,6 +536,27 @@ describe('a restore', () => {
     expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=7/));
   });
 
+  test('keeps a private store private in a new list, and names the stores of which that cannot be known', async () => {
+    const list = machineLog('stores');
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    const store = await openReplica({ folder: source, identity, machineOf: () => stores });
+    const settings = { owner: 'ann', ca: 'authority', rate: 7 };
+    const created = [{ create: 'marked' }, { create: 'deleted', ...settings }];
+    const batch = Batch.of([open(), ...created.map((each, at) => command(0, at + 1, JSON.stringify(each), at))]);
+    await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
+    for (const log of [2, 3].map(storeLog))
+      await applyAll(store, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
+    await store.close();
+    const file = join(source, 'data.mdb');
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('marked', 'marker'), 'latin1');
+    const { code, out } = await restore([...whole(), '--relist-stores']);
+    expect([code, out]).toEqual([0, expect.stringMatching(/NOT PRIVATE: .* of store-2 cannot be read/)]);
+    const restored = await readReplica(join(into, 'learner-2'));
+    const listed = restored.view(list, (rows) => decodeJson(stores.read(encodeJson({}), rows)));
+    await restored.close();
+    expect(listed).toMatchObject({ stores: [{ name: 'deleted', number: 3, ...settings }, { name: 'store-2' }] });
+  });
+
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
     const machineOf = (log: string) => (log === machineLog('retention') ? retention : undefined);
     const other = await openMemoryReplica(new MemoryDisk(), {

@@ -10,11 +10,14 @@ import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
+import type { Placement } from '../../../shared/membership/groups.ts';
 import { countText } from '../../../shared/ops/text.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { next } from '../commands/restore.ts';
 import { EXIT, nothingDone } from '../exit.ts';
 import type { Io } from '../io.ts';
+import { describePlaced, listStores, placeStores } from '../restore/stores.ts';
+import type { PlacedStore } from '../restore/stores.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { RestoreOptions } from '../restore/plan.ts';
 import { copyRows, finishReopened, writeCluster } from '../restore/write.ts';
@@ -34,18 +37,18 @@ export async function restoreAsCluster(
   requireEmpty(plan, learner);
   const way = await wayTo(catalog, question.point, await logOfStore(catalog, question));
   const reached = question.point === 'newest' ? new Map<string, number>() : await reachedRevisions(catalog, io.signal);
-  let found = { time: '', logs: {}, revisions: {} };
+  let found = { time: '', logs: {}, revisions: {}, placed: [] as readonly PlacedStore[] };
   const fill: Fill = async (folder, identity, finish) => {
     const contents = await rebuild(
       catalog,
       { ...question, ...way, into: { folder, identity } },
-      async ({ store, point }) => {
-        const filled = { ...(await contentsOf(store)), reached };
+      async ({ store, point, replay }) => {
+        const filled = { ...(await contentsOf(store, replay.placements)), reached };
         if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
           throw new SynodError('OUT_OF_RANGE', 'the store was deleted right after that revision: use --into-store');
         const stores = [...filled.ends.keys()].filter(isStoreLog);
         const revisions = Object.fromEntries(stores.map((log) => [log, store.storeRevision(log)]));
-        found = { time: isoTime(point.time), logs: Object.fromEntries(filled.ends), revisions };
+        found = { time: isoTime(point.time), logs: Object.fromEntries(filled.ends), revisions, placed: filled.placed };
         if (way.upTo === undefined) await finish(store, filled);
         return filled;
       },
@@ -63,13 +66,14 @@ export async function restoreAsCluster(
         `Store ${String(storeNumber(log))} has the keys of revision ${String(revision)}, and goes on far above it.`,
     ),
     'Before anything is written, set back the slots that subscribers have saved. Restart all clients. The new cluster needs a backup of its own.',
+    ...describePlaced(found.placed),
     ...next(plan, learner),
   ];
   for (const line of options.json === true ? [JSON.stringify({ ...plan, learner, ...found })] : lines) io.out(line);
   return EXIT.ok;
 }
 
-async function contentsOf(store: Replica): Promise<Filled> {
+async function contentsOf(store: Replica, placements: readonly Placement[]): Promise<Filled> {
   // A learner may apply the first command of a store before the one that creates it.
   const last = store.view(STORES_LOG, lastStoreIn);
   for (const log of [...store.names()]) if ((storeNumber(log) ?? 0) > last) store.end(log);
@@ -77,5 +81,6 @@ async function contentsOf(store: Replica): Promise<Filled> {
   const hasLimits = ends.has(RETENTION_LOG);
   // In place: this lowers the limits that lie above the ends of their logs.
   if (hasLimits) await copyRows({ store, ends }, store, RETENTION_LOG);
-  return { ends, ended: hasLimits ? [...store.tombstones()] : [], relisted: undefined };
+  const placed = placeStores(listStores(store), placements);
+  return { ends, ended: hasLimits ? [...store.tombstones()] : [], relisted: undefined, placed };
 }

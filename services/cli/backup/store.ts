@@ -6,17 +6,21 @@ import type { Catalog } from '../../../shared/backup/catalog.ts';
 import { reachedRevisions } from '../../../shared/backup/reached.ts';
 import { withStoreAt } from '../../../shared/backup/store-at.ts';
 import type { StoreAt, StoreQuestion } from '../../../shared/backup/store-at.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry, StoreLimits, StoresResult } from '../../../shared/machine/stores.ts';
+import { DEFAULT_STORE, isPrivate } from '../../../shared/machine/stores.ts';
+import type { StoreEntry, StoresResult } from '../../../shared/machine/stores.ts';
+import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
 import { executeAsSeen } from '../commands/machine.ts';
 import { copyOptionsOf, report } from '../commands/migrate.ts';
 import { contextOf, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io } from '../io.ts';
+import { settingsOf } from '../restore/stores.ts';
 import { copy } from '../store/copy.ts';
+import { placeNew } from '../store/groups.ts';
 import { storeContextOf } from '../store/place.ts';
 
 interface Options extends CommonOptions {
@@ -34,9 +38,9 @@ export async function restoreAsStore(
   const context = await contextOf(options, io);
   // Before the replay, which may take minutes: a wrong address shows at once.
   await withClient(context, ['learner'], (client) => listedBy(client));
-  return withStoreAt(catalog, question, async (found, log, entry) => {
+  return withStoreAt(catalog, question, async (found, log, entry, group) => {
     const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
-    const endpoint = (await urlsOf(options.name, entry ?? {}, context)).join(',');
+    const endpoint = (await urlsOf(options.name, entry, group, context)).join(',');
     const [time, { revision }] = [isoTime(found.time), found];
     io.out(
       context.json
@@ -57,20 +61,54 @@ function* recordsOf(found: StoreAt, reached: number): Generator<Recorded> {
     yield record.$case === 'origin' ? { ...record, value: { ...record.value, revision: BigInt(reached) } } : record;
 }
 
-/** If there is no store of that name, it is created with the limits of the source. One that exists keeps its own. */
-async function urlsOf(name: string, source: StoreLimits, context: Context): Promise<string[]> {
-  const { quota, keepMs, keepRevisions } = source;
-  const command = { create: name, quota, keepMs, keepRevisions };
+/**
+ * If there is no store of that name, it is created like the source: with its limits, its owner and authority, and in its group if the cluster
+ * has that. One that exists keeps its own. `source` is undefined if the store was not on the list at the point that is restored.
+ */
+async function urlsOf(
+  name: string,
+  source: StoreEntry | undefined,
+  group: string,
+  context: Context,
+): Promise<string[]> {
+  const { signal } = context.io;
+  let list = 0;
+  const create = async (client: SynodClient, cluster: string): Promise<void> => {
+    if (source === undefined)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `the source was created or deleted in that second, so the backup cannot tell whether it was private. Create the store first: synodctl store create ${name}`,
+      );
+    const learners = await askLearners(context, cluster, signal);
+    if (isPrivate(source) && learners.some(({ stores }) => stores.some(({ url }) => url.startsWith('http:'))))
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `store ${source.name} is private, which needs TLS, and this cluster serves stores without it`,
+      );
+    const answer = (await executeAsSeen(
+      client,
+      'stores',
+      () => ({ create: name, ...settingsOf(source) }),
+      context,
+    )) as StoresResult;
+    if ('refused' in answer) throw new SynodError('FAILED_PRECONDITION', answer.refused);
+    if ('store' in answer && group !== DEFAULT_GROUP && learners.some((learner) => learner.group === group))
+      list = await placeNew(answer.store, group, context);
+  };
   const { store, cluster } = await withClient(context, ['learner'], async (client) => {
     for (;;) {
       const listed = await listedBy(client);
       const known: StoreEntry | undefined = [DEFAULT_STORE, ...listed.stores].find((each) => each.name === name);
       if (known !== undefined) return { store: known, cluster: listed.cluster };
-      const answer = (await executeAsSeen(client, 'stores', () => command, context)) as StoresResult;
-      if ('refused' in answer) throw new SynodError('FAILED_PRECONDITION', answer.refused);
+      await create(client, listed.cluster);
     }
   });
-  const { urls, notServed } = placesOf(store, await askLearners(context, cluster, context.io.signal, store));
+  if (source !== undefined && isPrivate(source) && !isPrivate(store))
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `store ${source.name} is private in the backup, and store ${name} is open. Name a private store, or one that does not exist yet`,
+    );
+  const { urls, notServed } = placesOf(store, await askLearners(context, cluster, signal, store, list));
   if (urls.length > 0) return urls;
   const why = notServed.join('; ') || 'no learner serves clients of etcd';
   throw new SynodError('UNAVAILABLE', `store ${name} exists, but nothing can be written to it: ${why}`);

@@ -1,4 +1,4 @@
-/** `synodctl cluster restore DIR`: a new cluster from what one learner holds, when the acceptors are lost beyond repair. */
+/** `synodctl cluster restore DIR`: a new cluster from what one learner of each group holds, when the acceptors are lost beyond repair. */
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -15,11 +15,12 @@ import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
 import { START_WITH } from '../../../shared/client/local-ports.ts';
 import { seeThrough } from '../restore/ended.ts';
+import { describePlaced } from '../restore/stores.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { Plan, RestoreOptions } from '../restore/plan.ts';
 import { RELIST } from '../restore/relist.ts';
 import type { Relisted } from '../restore/relist.ts';
-import { openSource } from '../restore/source.ts';
+import { openSource, parseFolders } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
 import { copying, isLocal, undoCluster, writeCluster } from '../restore/write.ts';
 import { table } from '../../../shared/ops/table.ts';
@@ -34,18 +35,20 @@ const ABOUT_DISPUTES = [
   'Unless you know that it is right, restore from a learner without such a line, or leave the log out with --without LOG.',
 ];
 
-export async function restoreCluster(folder: string, options: RestoreOptions, io: Io): Promise<number> {
+export async function restoreCluster(given: string, options: RestoreOptions, io: Io): Promise<number> {
+  const folders = parseFolders(given);
+  const [folder = given] = folders;
   const plan = options.dryRun === true ? undefined : planOf(options);
   const isJson = options.json === true;
   if (plan !== undefined && options.yes !== true && (isJson || io.piped))
     throw new UsageError(
       'there is no terminal to confirm in: run it with --dry-run to see what will be missing, then add --yes',
     );
-  if (plan !== undefined && `${resolve(plan.into)}${sep}`.startsWith(`${resolve(folder)}${sep}`))
+  if (plan !== undefined && folders.some((each) => `${resolve(plan.into)}${sep}`.startsWith(`${resolve(each)}${sep}`)))
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
   if (io.apart !== undefined)
-    return seeThrough(io.apart(), io, { folder, remedy: remedyOf(options), undo: undoCluster });
-  const source = await openSource(folder, options);
+    return seeThrough(io.apart(), io, { folders, remedy: remedyOf(options), undo: undoCluster });
+  const source = await openSource(folders, options);
   try {
     const { identity } = source.store;
     if (plan === undefined) {
@@ -58,11 +61,13 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
         ])
           io.out(line);
       refuseUnlisted(source);
+      refuseAbsent(source);
       return damaged.length === 0 ? EXIT.ok : EXIT.refused;
     }
     const learner = plan.learner ?? (identity === LOST_IDENTITY ? 1 : Number(identity.learner));
     refuseSame(options, identity);
     refuseUnlisted(source);
+    refuseAbsent(source);
     requireEmpty(plan, learner);
     if (!isJson)
       for (const line of [...holdings(folder, identity, source), '', ...missing(plan, options)]) io.out(line);
@@ -70,7 +75,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     io.changing?.();
     await writeCluster(plan, copying(source), learner, io);
     if (isJson) io.out(JSON.stringify(resultOf(plan, learner, identity, source)));
-    else for (const line of ['', ...next(plan, learner)]) io.out(line);
+    else for (const line of ['', ...describePlaced(source.placed), ...next(plan, learner)]) io.out(line);
     return EXIT.ok;
   } finally {
     await source.close();
@@ -83,10 +88,24 @@ function remedyOf({ without = [] }: RestoreOptions): string {
     : WITHOUT_SCAN;
 }
 
-/** Reads all of the store. Logs that were left out do not count. */
-function damagedIn({ store, ends }: Source): string[] {
-  for (const _pause of store.check());
-  return [...store.stopped()].flatMap(({ log }) => (ends.has(log) ? [log] : []));
+/** Reads all of each replica. Logs that were left out do not count. */
+function damagedIn({ store: first, ends, holderOf }: Source): string[] {
+  return [...new Set([first, ...ends.keys().map(holderOf)])].flatMap((store) => {
+    for (const _pause of store.check());
+    return [...store.stopped()].flatMap(({ log }) => (ends.has(log) && holderOf(log) === store ? [log] : []));
+  });
+}
+
+/** Without this, the stores of another group would come back empty. */
+function refuseAbsent({ uncovered, ends }: Source): void {
+  const absent = uncovered.filter(({ log }) => !ends.has(log));
+  if (absent.length === 0) return;
+  const stores = absent.map(({ name, group }) => `store ${name} (group ${group})`).join(', ');
+  const flags = absent.map(({ log }) => `--without ${shellName(log)}`).join(' ');
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `no given folder holds ${stores}. Give the folder of one learner of each group, as DIR,DIR; or give up those keys: ${flags}`,
+  );
 }
 
 /** R7: members of two clusters with one id would take one another for their own. */
@@ -130,7 +149,8 @@ function lastListed({ store, ends, relisted = [] }: Source): number {
   }
 }
 
-function holdings(folder: string, identity: ReplicaIdentity, { ends, disputed, relisted = [] }: Source): string[] {
+function holdings(folder: string, identity: ReplicaIdentity, source: Source): string[] {
+  const { ends, disputed, uncovered, relisted = [] } = source;
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
   const stores = [...ends]
@@ -152,18 +172,31 @@ function holdings(folder: string, identity: ReplicaIdentity, { ends, disputed, r
     ...(own === 0 ? [] : [`and ${own} of Synod's own`]),
     ...disputed.map(([log, slot]) => `DISPUTED: ${showName(log)}, at slot ${slot}`),
     ...(disputed.length === 0 ? [] : ABOUT_DISPUTES),
+    ...uncovered
+      .filter(({ log }) => ends.has(log))
+      .map(
+        ({ name, group }) =>
+          `OLD COPY: store ${name} comes from a learner outside its group ${group}, and may be far behind.`,
+      ),
     ...newList(relisted),
   ];
 }
 
 function newList(relisted: Relisted): string[] {
   if (relisted.length === 0) return [];
+  const unknown = relisted.flatMap(({ name, isKnown }) => (isKnown ? [] : name));
   return [
     ...table(
       ['new name', 'port, from that of the default store'],
       relisted.map(({ name, port }) => [name, `+${port}`]),
     ),
-    'These stores lose their names and limits. One that was given the port of a deleted store gets another: compare the ports before clients connect.',
+    'Only private stores keep their names. One that was given the port of a deleted store gets another: compare the ports before clients connect.',
+    ...(unknown.length === 0
+      ? []
+      : [
+          `NOT PRIVATE: the limits, owner and authority of ${unknown.join(', ')} cannot be read, and are lost. Users and login stay as they were.`,
+          'If one of these stores was private, restore from another learner or from a backup instead.',
+        ]),
   ];
 }
 
@@ -225,10 +258,12 @@ function resultOf(plan: Plan, learner: number, from: ReplicaIdentity, source: So
   return { from, cluster, configuration, acceptors, quorum, learner, into, ...logsOf(source) };
 }
 
-function logsOf({ ends, disputed, relisted = [] }: Source): object {
+function logsOf({ ends, disputed, placed, uncovered, relisted = [] }: Source): object {
   return {
     logs: Object.fromEntries(ends),
     disputed: Object.fromEntries(disputed.map(([log, slot]) => [log, slot])),
     ...(relisted.length === 0 ? {} : { relisted }),
+    ...(placed.length === 0 ? {} : { placed }),
+    ...(uncovered.length === 0 ? {} : { uncovered }),
   };
 }

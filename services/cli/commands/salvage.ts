@@ -54,7 +54,7 @@ export async function salvageStore(folder: string, file: string, options: Salvag
     for (const part of parts) rmSync(part, { force: true });
     return existsSync(file) ? `the writing of ${file}` : undefined;
   };
-  if (io.apart !== undefined) return seeThrough(io.apart(), io, { folder, remedy: REMEDY, undo });
+  if (io.apart !== undefined) return seeThrough(io.apart(), io, { folders: [folder], remedy: REMEDY, undo });
   const lock = await holdFolder(folder);
   const report = await salvage(folder, storeLog(Number(number)), file, io).finally(() => lock.release());
   if (json) io.out(JSON.stringify(report));
@@ -82,7 +82,7 @@ async function salvage(folder: string, log: string, file: string, io: Io): Promi
       const isDamaged = unnamed.length > 0;
       throw new SynodError(
         'NOT_FOUND',
-        `${folder} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}`,
+        `${folder} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}. Only the learners of its group hold a store`,
       );
     }
     const found = entry.sum.version === STORE_SUM ? new Salvage(disk, entry) : new OldSalvage(disk, entry);

@@ -9,8 +9,8 @@ import { holdFolder } from './source.ts';
 const ENDED_BY_LMDB: ReadonlySet<string> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGFPE', 'SIGILL', 'SIGTRAP']);
 
 interface Work {
-  /** The learner's. */
-  readonly folder: string;
+  /** The learners' folders that the child reads. */
+  readonly folders: readonly string[];
   /** What to do about a damaged page. */
   readonly remedy: string;
   /** Removes what the child has made. If that is complete, it stays, and what to call it is returned. */
@@ -28,10 +28,11 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
     }
     const complete = made.length === 0 ? undefined : work.undo(made);
     // Taking the lock removes that of the dead child.
-    await holdFolder(work.folder).then(
-      (lock) => lock.release(),
-      () => undefined,
-    );
+    for (const folder of work.folders)
+      await holdFolder(folder).then(
+        (lock) => lock.release(),
+        () => undefined,
+      );
     if (complete !== undefined)
       throw new PartialError(`the command ended before it had said all, but ${complete} is complete`, EXIT.unknown);
     if (io.signal.aborted) throw nothingDone();
@@ -41,7 +42,8 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
   }
 }
 
-function reasonOf(signal: string, said: string, { folder, remedy }: Work): SynodError {
+function reasonOf(signal: string, said: string, { folders, remedy }: Work): SynodError {
+  const folder = folders.join(' or ');
   // Node and LMDB abort with the same signal; only the standard error tells them apart. The child has the heap limit of this process.
   if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {
     const mib = Math.round(heapLimit() / 2 ** 20);

@@ -1,7 +1,13 @@
-/** The learner's folder that a cluster is restored from: read, held, and never changed. */
+/** The learners' folders that a cluster is restored from, one for each group: read, held, and never changed. */
 import { existsSync, statSync } from 'node:fs';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { DEFAULT_STORE, isStoreLog } from '../../../shared/machine/stores.ts';
+import type { StoreEntry } from '../../../shared/machine/stores.ts';
+import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
+import { groupOfLearner, listGroups } from '../../../shared/membership/member-list.ts';
+import { LOST_IDENTITY } from '../../../shared/replica/identity.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
 import type { Disputed } from '../../../shared/process/disputed.ts';
 import { requireComplete } from '../../../shared/process/files.ts';
@@ -11,13 +17,21 @@ import { asLeftOut, readReplica } from '../../../shared/replica/lmdb/open.ts';
 import { lockToRead } from '../../../shared/process/folder-lock.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
+import { listStores, placeStores, withGroups } from './stores.ts';
+import type { NamedStore, PlacedStore } from './stores.ts';
 import type { RestoreOptions } from './plan.ts';
-import { relisted } from './relist.ts';
+import { readSoundEntries, relisted } from './relist.ts';
 import type { Relisted } from './relist.ts';
 
+/** `#7` stands for a log whose name cannot be read. */
+const UNNAMED = /^#\d+$/;
+
 export interface Source {
+  /** The replica of the first folder, which gives all logs but those of stores. */
   readonly store: Replica;
-  /** Every log with its end: all slots below are applied here. */
+  /** The replica from which a log is taken. For a store, it is the one that has most of it. */
+  readonly holderOf: (log: string) => Replica;
+  /** Every log with its end: all slots below are applied at its holder. */
   readonly ends: ReadonlyMap<string, number>;
   /** The tombstones of logs that were ended. */
   readonly ended: readonly string[];
@@ -25,40 +39,109 @@ export interface Source {
   readonly disputed: readonly Disputed[];
   /** The stores of a new list, if one takes the place of the learner's. */
   readonly relisted: Relisted | undefined;
+  /** The stores outside the default group. */
+  readonly placed: readonly PlacedStore[];
+  /** The stores whose groups gave no folder. Only a learner of its group can tell that a store is empty, or how far it got. */
+  readonly uncovered: readonly PlacedStore[];
   readonly close: () => Promise<void>;
 }
 
-/** Rejects with FAILED_PRECONDITION while the learner runs, NOT_FOUND and DATA_LOSS as the store says. */
-export async function openSource(folder: string, options: RestoreOptions): Promise<Source> {
-  const relists = options.relistStores === true;
-  const without = [...(options.without ?? []), ...(relists ? [STORES_LOG] : [])];
-  const lock = await holdFolder(folder);
+interface Opened {
+  readonly folder: string;
+  readonly store: Replica;
+  readonly disputed: readonly Disputed[];
+}
+
+/** The argument of `cluster restore`: a folder, or several with commas between them. */
+export function parseFolders(given: string): string[] {
+  return existsSync(given) ? [given] : [...new Set(given.split(','))];
+}
+
+/** Rejects with FAILED_PRECONDITION while a learner runs, NOT_FOUND and DATA_LOSS as the store says. */
+export async function openSource(folders: readonly string[], options: RestoreOptions): Promise<Source> {
+  const { without: given = [], relistStores: relists = false } = options;
+  const without = [...given, ...(relists ? [STORES_LOG] : [])];
+  const stack = new AsyncDisposableStack();
   try {
-    const disputed = disputedIn(folder);
-    const store = await readReplica(folder, without);
-    await requireKnown(store, options.without ?? []);
+    const all: Opened[] = [];
+    const sound: StoreEntry[] = [];
+    for (const folder of folders) {
+      stack.adopt(await holdFolder(folder), (lock) => lock.release());
+      const disputed = disputedIn(folder);
+      if (relists && !given.includes(STORES_LOG)) sound.push(...(await readSoundEntries(folder)));
+      // Each replica numbers its logs in its own way, so `#7` can only mean a log of the first.
+      const leftOut = all.length === 0 ? without : without.filter((log) => !UNNAMED.test(log));
+      all.push({ folder, disputed, store: stack.adopt(await readReplica(folder, leftOut), (each) => each.close()) });
+    }
+    const first = all[0] as Opened;
+    const { store } = first;
+    requireOneCluster(first, all);
+    const holders = findHolders(first, all, without);
     const ends = new Map(
-      [...store.logs()]
-        // The learner may have stopped before it removed a log that was ended.
-        .filter(({ log, held }) => held > 0 && !without.includes(asLeftOut(log)) && !store.isEnded(log))
-        .map(({ log, held }) => [log, held]),
+      [...holders].map(([log, { held }]) => [log, held] as const).sort(([a], [b]) => (a < b ? -1 : 1)),
     );
+    const [list] = all.flatMap((each) => each.store.known.members() ?? []).sort((a, b) => b.number - a.number);
+    const placements = list?.placements ?? [];
+    // A new list must not drop a store merely because its group gave no folder.
+    const logs = new Set([
+      ...ends.keys(),
+      ...[...placements.map(({ log }) => log), ...sound.map(({ number }) => storeLog(number))].filter(
+        (log) => !without.includes(log) && !store.isEnded(log),
+      ),
+    ]);
+    // An empty list replaces one that is only left out, so that later stores begin at the revision of the present time.
+    const newList = without.includes(STORES_LOG) ? relisted(relists ? logs : [], sound) : undefined;
+    const stores = newList === undefined ? listStores(store) : [DEFAULT_STORE, ...newList];
+    requireKnown(all, stores, given);
+    const groups = all.map((each) => findGroup(each.store));
     return {
       store,
-      ends: new Map([...ends].sort(([a], [b]) => (a < b ? -1 : 1))),
+      holderOf: (log) => holders.get(log)?.from.store ?? store,
+      ends,
       ended: ends.has(RETENTION_LOG) ? [...store.tombstones()] : [],
-      disputed: disputed.filter(([log]) => ends.has(log)),
-      // An empty list replaces one that is only left out, so that later stores begin at the revision of the present time.
-      relisted: without.includes(STORES_LOG) ? relisted(relists ? ends.keys() : []) : undefined,
-      close: async () => {
-        await store.close();
-        await lock.release();
-      },
+      disputed: all.flatMap((each) => each.disputed.filter(([log]) => holders.get(log)?.from === each)),
+      relisted: newList,
+      placed: placeStores(stores, placements),
+      uncovered: withGroups(stores, placements).filter(
+        ({ log, group }) => !groups.includes(group) && !without.includes(log),
+      ),
+      close: () => stack.disposeAsync(),
     };
   } catch (error) {
-    await lock.release();
+    await stack.disposeAsync();
     throw error;
   }
+}
+
+function findHolders(
+  first: Opened,
+  all: readonly Opened[],
+  without: readonly string[],
+): Map<string, { from: Opened; held: number }> {
+  const holders = new Map<string, { from: Opened; held: number }>();
+  for (const from of all)
+    for (const { log, held } of from.store.logs()) {
+      // The learner may have stopped before it removed a log that was ended.
+      const isWanted =
+        (from === first || isStoreLog(log)) && !without.includes(asLeftOut(log)) && !first.store.isEnded(log);
+      if (isWanted && held > (holders.get(log)?.held ?? 0)) holders.set(log, { from, held });
+    }
+  return holders;
+}
+
+/** The group of the learner that had this replica. Undefined if there are several groups, and its identity is lost. */
+function findGroup({ identity, known }: Replica): string | undefined {
+  const list = known.members();
+  if (list === undefined || listGroups(list).every((group) => group === DEFAULT_GROUP)) return DEFAULT_GROUP;
+  return identity === LOST_IDENTITY ? undefined : groupOfLearner(list, Number(identity.learner));
+}
+
+function requireOneCluster(first: Opened, all: readonly Opened[]): void {
+  const other = all.find(({ store }) => store.identity.cluster !== first.store.identity.cluster);
+  if (other !== undefined)
+    throw new UsageError(
+      `${first.folder} and ${other.folder} are not of one cluster, or the identity of one is damaged. Nothing was restored`,
+    );
 }
 
 /** Keeps the learner from starting while its folder is read. */
@@ -84,12 +167,15 @@ export function disputedIn(folder: string): Disputed[] {
   }
 }
 
-/** With a mistyped name, the log that was meant would be restored. Closes the store if it throws. */
-async function requireKnown(store: Replica, without: readonly string[]): Promise<void> {
-  const known = new Set([...store.logs(), ...store.stopped()].map(({ log }) => asLeftOut(log)));
-  // `#7` stands for a log whose name cannot be read.
-  const unknown = without.find((log) => !known.has(log) && !/^#\d+$/.test(log));
-  if (unknown === undefined) return;
-  await store.close();
-  throw new UsageError(`--without ${JSON.stringify(unknown)}: this learner has no such log. Nothing was restored`);
+/** With a mistyped name, the log that was meant would be restored. */
+function requireKnown(all: readonly Opened[], stores: readonly NamedStore[], without: readonly string[]): void {
+  const logs = all.flatMap(({ store }) => [
+    ...store.logs(),
+    ...store.stopped(),
+    ...(store.known.members()?.placements ?? []),
+  ]);
+  const known = new Set([...logs.map(({ log }) => asLeftOut(log)), ...stores.map(({ number }) => storeLog(number))]);
+  const unknown = without.find((log) => !known.has(log) && !UNNAMED.test(log));
+  if (unknown !== undefined)
+    throw new UsageError(`--without ${JSON.stringify(unknown)}: this learner has no such log. Nothing was restored`);
 }

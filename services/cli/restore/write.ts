@@ -16,7 +16,7 @@ import { decodeText } from '../../../shared/base/text.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
 import { recommendedLearners } from '../../../shared/paxos/quorum/losses.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { INCOMPLETE, writeRestored } from '../../../shared/journal/index.ts';
+import { INCOMPLETE, writeConfigurations, writeRestored } from '../../../shared/journal/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import {
   MACHINE_LOG_PREFIX,
@@ -28,6 +28,8 @@ import {
 import { isLimit } from '../../../shared/machine/retention.ts';
 import type { Retention } from '../../../shared/machine/retention.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
+import { NO_MEMBERS } from '../../../shared/membership/member-list.ts';
+import { NO_CHANGE } from '../../../shared/membership/successor.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { diskErrorText } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
@@ -55,7 +57,7 @@ const LOCAL_ID = /^[0-9a-f]{32}$/;
 const PART_BYTES = 1024 * 1024;
 
 /** What the learner of the new cluster holds. */
-export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted'> {
+export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted' | 'placed'> {
   /** By log: a revision that a store is known to have reached later. */
   readonly reached?: ReadonlyMap<string, number>;
 }
@@ -129,6 +131,7 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
   await fill(folders.learner, identity, async (store, filled) => {
     const incarnation = randomBytes(8).toString('hex');
     const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(filled.ends)), filled.relisted));
+    const placements = filled.placed.map(({ log, group }) => ({ log, groups: [group] }));
     // The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew.
     store.known.keepRoster(disks);
     for (const [id, folder] of folders.acceptors) {
@@ -139,6 +142,9 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
         id,
         await writeRestored(disk, { owner, disks, ends, holder, ended: filled.ended, incarnation }),
       );
+      // The first list of members that the acceptors choose takes over these placements.
+      if (placements.length > 0)
+        await writeConfigurations(disk, { ...NO_CHANGE, members: { ...NO_MEMBERS, placements } });
     }
     await skipRevisions(store, filled.ends, filled.reached);
     dropLimitCommands(store, filled.ends);
@@ -170,7 +176,7 @@ export function copying(source: Source): Fill {
     await fillAndClose(await openReplica({ folder, identity }), async (store) => {
       for (const [log, end] of source.ends)
         try {
-          await copyLog(source, store, log, end);
+          await copyLog({ store: source.holderOf(log), ends: source.ends }, store, log, end);
         } catch (error) {
           // Leaving the log out would lose it, and would not repair the new disk.
           if (isWriteFailure(error)) throw error;
@@ -191,7 +197,7 @@ export function copying(source: Source): Fill {
  * Applies every entry of a log anew, sessions included; the digest at its end must be that of the learner (R11, R12). A log without its
  * first entries, and one with a state machine, which may not be known here, is taken as it stands.
  */
-async function copyLog(source: Source, to: Replica, log: string, end: number): Promise<void> {
+async function copyLog(source: Pick<Source, 'store' | 'ends'>, to: Replica, log: string, end: number): Promise<void> {
   const from = source.store;
   if (from.progress(log)?.first !== 0 || log.startsWith(MACHINE_LOG_PREFIX)) return copyRows(source, to, log);
   for (let at = 0; at < end;) {
