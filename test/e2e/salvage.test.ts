@@ -259,7 +259,7 @@ test.each([
 ])('a child that aborts with "%s" is explained by "%s"', async (said, why) => {
   const io = { signal: new AbortController().signal } as Io;
   const child = Promise.resolve({ end: 'SIGABRT', said, made: [] } as const);
-  await expect(seeThrough(child, io, { folder, remedy: '', undo: () => undefined })).rejects.toThrow(why);
+  await expect(seeThrough(child, io, { folders: [folder], remedy: '', undo: () => undefined })).rejects.toThrow(why);
 });
 
 test('a heap that is too small is named, with the setting to raise, and no file is left', async () => {
