@@ -340,6 +340,7 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     ),
   )
     .option('--finish', 'then take the old group away: it stops serving the store, and drops its data')
+    .option('--force', 'also to a group in which the store survives fewer losses')
     .action(cluster(([name = '', group = ''], options, context) => moveStore(name, group, options, context)));
   clusterOptions(
     add(store, 'list', 'List the stores: where their clients connect, their groups, sizes and rates.', [
@@ -547,6 +548,7 @@ function localCommands(program: Command, add: Add, io: Io, done: (code: number) 
   add(made, 'restore <dir>', "Create a new cluster from a stopped learner's folder, if the acceptors are lost.", [
     'synodctl cluster restore data/learner-1 --dry-run',
     'synodctl cluster restore data/learner-1 --into data-new --cluster new',
+    'synodctl cluster restore data/learner-1,data/learner-4 --dry-run   # one of each group',
   ])
     .option('--into <dir>', 'the folder for the new data: acceptor-N, learner-N and init.json')
     .option('--cluster <id>', 'the id of the new cluster, which was never used before; new generates one')

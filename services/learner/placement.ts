@@ -23,6 +23,9 @@ interface Node {
   dropStore(log: string): void;
 }
 
+/** A group that has shrunk to one learner, perhaps because the others restarted without their setting, must not get the only copy. */
+const HOLDERS_MIN = 2;
+
 export class Placement {
   readonly group: string;
   readonly #node: Node;
@@ -114,6 +117,6 @@ export class Placement {
   #isHeldElsewhere(log: string, reports: ReadonlyMap<number, number>): boolean {
     const holders = this.#list === undefined ? [] : learnersIn(this.#list, groupsOf(this.#list, log)[0] as string);
     const applied = this.#node.replica.progress(log)?.next ?? 0;
-    return holders.length > 0 && holders.every((learner) => (reports.get(learner) ?? -1) >= applied);
+    return holders.length >= HOLDERS_MIN && holders.every((learner) => (reports.get(learner) ?? -1) >= applied);
   }
 }

@@ -133,6 +133,16 @@ describe('a lock', () => {
     expect(await second).toEqual({ code: 14, text: 'etcdserver: request timed out' });
   });
 
+  test('can be released while the store refuses writes for their rate', async () => {
+    for (const id of [1n, 2n]) await grant(id);
+    await lock(1n).answer;
+    // This rate is too low for any write, however much time passes.
+    store.served.settings = { ...store.served.settings, rate: 0.5 };
+    expect(await lock(2n).answer).toEqual({ code: 8, text: 'etcdserver: too many requests' });
+    await client.call(LockService.unlock, { key: utf8('l/1') });
+    expect(store.node.state.live.index.keyCount).toBe(0);
+  });
+
   test('is had by one at a time, in the order in which they came', async () => {
     for (const id of [1n, 2n, 3n]) await grant(id);
     expect(await lock(1n).answer).toMatchObject({ key: 'l/1' });

@@ -32,13 +32,22 @@ function saved(name: string, pair: Pair): Files {
   return files;
 }
 
+/** A certificate that has only a common name. */
+function clientOf(authority: Pair, user: string): Promise<Pair> {
+  const [from, until] = [new Date(Date.now() - 3_600_000), new Date(Date.now() + 3_600_000)];
+  const signer = { certificate: new X509Certificate(authority.certificate), key: createPrivateKey(authority.key) };
+  return makePair({ subject: ['elsewhere', user], uri: 'urn:none', hosts: [], use: 'client', from, until }, signer);
+}
+
 /** A client of an authority that is not the cluster's. */
 async function outsider(name: string, user: string): Promise<{ client: Files; ca: string }> {
   const authority = await authorityOf(name);
-  const [from, until] = [new Date(Date.now() - 3_600_000), new Date(Date.now() + 3_600_000)];
-  const signer = { certificate: new X509Certificate(authority.certificate), key: createPrivateKey(authority.key) };
-  const content = { subject: [name, user], uri: 'urn:none', hosts: [], use: 'client', from, until } as const;
-  return { client: saved(name, await makePair(content, signer)), ca: saved(`${name}-ca`, authority).cert };
+  return { client: saved(name, await clientOf(authority, user)), ca: saved(`${name}-ca`, authority).cert };
+}
+
+function clusterAuthority(): Pair {
+  const read = (file: string): string => readFileSync(join(harness.folder, 'tls', file), 'utf8');
+  return { certificate: read('ca.crt'), key: read('ca.key') };
 }
 
 function page(who: Files, url: string): Promise<{ code: number; body: string }> {
@@ -60,12 +69,8 @@ beforeAll(async () => {
   await built();
   harness = await Harness.start({ tls: true, learners: 1 });
   [operator, app] = [filesFor(harness.folder, 'operator/admin'), filesFor(harness.folder, 'client/app')];
-  const read = (file: string): string => readFileSync(join(harness.folder, 'tls', file), 'utf8');
   const issue = async (name: string) =>
-    saved(
-      name,
-      await rightPair({ certificate: read('ca.crt'), key: read('ca.key') }, harness.cluster.id, `tenant/${name}`),
-    );
+    saved(name, await rightPair(clusterAuthority(), harness.cluster.id, `tenant/${name}`));
   [ann, bob] = [await issue('shop.ann'), await issue('blog.ann')];
   const own = await outsider('kubeadm', 'kube-apiserver-etcd-client');
   kube = own.client;
@@ -87,6 +92,11 @@ test('a store with its own authority takes its certificates, and no client of th
   expect((await kv(operator, 'kube', 'get', 'a')).out).toContain('secret');
   for (const who of [app, filesFor(harness.folder, 'reader/prometheus')])
     expect((await kv(who, 'kube', 'get', 'a')).err).toContain('an authority of its own');
+});
+
+test('the issuer of a certificate decides what it is at such a store, and not the name in it', async () => {
+  const unnamed = saved('unnamed', await clientOf(clusterAuthority(), 'root'));
+  expect((await kv(unnamed, 'kube', 'get', 'a')).err).toContain('names nobody');
 });
 
 test('a tenant gets nothing from another store, although it has the name of that owner', async () => {
@@ -125,7 +135,7 @@ test('a tenant cannot list stores, use plain logs, or read the metrics of a memb
 test('the metrics at its own port are only those of its store', async () => {
   const { body } = await page(ann, `${at['shop']}/metrics`);
   expect(body).toContain('etcd_debugging_mvcc_keys_total 1\n');
-  expect(body).not.toMatch(/synod_|blog/);
+  expect(body).not.toMatch(/synod_|blog|backend_commit/);
 });
 
 test('a store stays private when a state without login is installed', async () => {

@@ -116,7 +116,7 @@ function requireEachGroup(before: ClusterMembers, after: ClusterMembers): void {
     if (group !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `group ${group} would have no learner left for log ${log}: move that store to another group first`,
+        `group ${group} would have no learner left for log ${log}: move that store to another group first; if it is deleted, run store delete again`,
       );
   }
 }

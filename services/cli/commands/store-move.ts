@@ -5,35 +5,39 @@ import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../shared/machine/stores.ts';
-import { groupsOf } from '../../../shared/membership/groups.ts';
+import { follows, groupsOf } from '../../../shared/membership/groups.ts';
 import { learnersIn } from '../../../shared/membership/member-list.ts';
+import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
+import { readMembers } from '../../../shared/wire/codec/members.ts';
 import { askLearners, listedBy } from '../../../shared/ops/store/served.ts';
 import type { Learner } from '../../../shared/ops/store/served.ts';
 import { storeRows } from '../../../shared/ops/store/rows.ts';
 import { bytesText, showLine } from '../../../shared/ops/text.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
-import { place, requireGroup } from '../store/groups.ts';
+import { place, requireAsSafe, requireGroup } from '../store/groups.ts';
 
 export interface MoveOptions {
   readonly finish?: boolean;
+  readonly force?: boolean;
 }
 
 export async function moveStore(
   name: string,
   to: string,
-  { finish = false }: MoveOptions,
+  { finish = false, force = false }: MoveOptions,
   context: Context,
 ): Promise<number> {
   const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
   const store = [DEFAULT_STORE, ...stores].find((each) => each.name === name);
   if (store === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
-  const [from = to, before] = groupsOf(await requireGroup(to, context), storeLog(store.number));
+  const seen = await requireGroup(to, context);
+  const [from = to, before] = groupsOf(seen.members, storeLog(store.number));
+  if (!force) requireAsSafe(seen, from, to);
   const list = await place(store, from === to ? [to] : [from, to], context);
-  const holders = learnersIn(list, to);
   // A move is called off when its new group has failed, so that must not wait for anybody.
   const isCalledOff = from === to && before !== undefined;
-  const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, from, holders, context);
+  const urls = isCalledOff ? [] : await waitUntilServed(store, cluster, { from, to, list }, context);
   if (from !== to && finish) await place(store, [to], context);
   const isDone = from === to || finish;
   const { out } = context.io;
@@ -50,17 +54,24 @@ export async function moveStore(
   return OK;
 }
 
-/** Resolves with the addresses once all these learners serve the store. A learner opens the port only when it has caught up. */
+/** Resolves with the addresses once all learners of the new group serve the store. A learner opens the port only when it has caught up. */
 async function waitUntilServed(
   store: StoreEntry,
   cluster: string,
-  from: string,
-  holders: readonly number[],
+  { from, to, list }: { readonly from: string; readonly to: string; readonly list: ClusterMembers },
   context: Context,
 ): Promise<string[]> {
   const { signal, err } = context.io;
   for (let said = ''; ; await sleep(DEFAULT_TIMING.roundMs, undefined, { signal })) {
     const learners = (await askLearners(context, cluster, signal)).filter(({ isOther }) => isOther !== true);
+    // Meanwhile an operator may remove a learner that is down, or call the move off.
+    const newest = learners.reduce(
+      (best, { members }) => (members && members.number > best.number ? readMembers(members) : best),
+      list,
+    );
+    if (!follows(newest, to, storeLog(store.number)))
+      throw new SynodError('ABORTED', `store ${store.name} was deleted or placed in another group meanwhile`);
+    const holders = learnersIn(newest, to);
     const size = storeRows(learners).find(({ number }) => number === store.number)?.bytes ?? undefined;
     const states = holders.map((id) => ({
       id,
@@ -71,9 +82,10 @@ async function waitUntilServed(
       ),
     }));
     const waits = states.flatMap(({ id, url, waitsFor }) => (url === '' ? `learner ${id} ${waitsFor}` : []));
-    if (waits.length === 0) return states.map(({ url }) => url);
+    if (waits.length === 0 && holders.length > 0) return states.map(({ url }) => url);
+    const done = holders.length - waits.length;
     if (!learners.some(({ group }) => group === from)) waits.push(`no learner of group ${from} answers`);
-    const line = `${holders.length - waits.length} of ${holders.length} learners have caught up; ${waits.join('; ')}`;
+    const line = `${done} of ${holders.length} learners have caught up; ${waits.join('; ')}`;
     if (line !== said) err(showLine((said = line)));
   }
 }

@@ -13,7 +13,7 @@ import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { certificatesIn } from '../../../shared/ops/cert/read.ts';
 import { STORE_COLUMNS, storeCells, storeRows } from '../../../shared/ops/store/rows.ts';
 import type { StoreRow } from '../../../shared/ops/store/rows.ts';
-import { placeNew, requireGroup, unplace } from '../store/groups.ts';
+import { placeNew, requireGroup, unplaceDeleted } from '../store/groups.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { bytesText, countText } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -135,10 +135,11 @@ async function change(
   }));
   // A creation is also late if another store was deleted meanwhile. It is safe to try again, since it destroys nothing.
   if ('late' in answer && kind === 'create') return change(kind, prepare, context, group);
+  // This also runs for a store that is gone already, so that the same command finishes an interrupted deletion.
+  if (kind === 'delete') await unplaceDeleted(context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
   const list = group === DEFAULT_GROUP ? 0 : await placeNew(store, group, context);
-  if (kind === 'delete') await unplace(store, cluster, context);
   const isPlaceShown = kind === 'create' || (kind === 'set' && context.json);
   const learners = isPlaceShown
     ? await askLearners(context, cluster, context.io.signal, kind === 'create' ? store : undefined, list)
@@ -160,7 +161,7 @@ function placeText(store: StoreEntry, learners: readonly Learner[]): string {
   if (learners.length === 0)
     return 'no learner says that it serves clients of etcd; start them with --etcd-listen, or update them';
   const { urls, notServed } = placesOf(store, learners);
-  return [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim();
+  return [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim() || 'no learner of its group answers';
 }
 
 function plain(store: StoreEntry, learners: readonly Learner[] | undefined): object {

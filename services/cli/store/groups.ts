@@ -3,29 +3,36 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
+import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../shared/machine/stores.ts';
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
-import { groupOfLearner, listGroups } from '../../../shared/membership/member-list.ts';
+import { idsOf, quorumOf } from '../../../shared/membership/configuration.ts';
+import { makeHolderRule } from '../../../shared/membership/zones.ts';
+import { ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
+import type { HolderRule } from '../../../shared/paxos/acceptor/holders.ts';
+import type { Seen } from '../../../shared/ops/configuration/acceptors.ts';
+import { applyChange, groupOfLearner, listGroups } from '../../../shared/membership/member-list.ts';
 import type { ClusterMembers } from '../../../shared/membership/member-list.ts';
 import { acceptorsOf } from '../../../shared/ops/configuration/operator.ts';
-import { askLearners } from '../../../shared/ops/store/served.ts';
+import { askLearners, listedBy } from '../../../shared/ops/store/served.ts';
 import { readMembers } from '../../../shared/wire/codec/members.ts';
+import { withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 
-/** Returns the list of members. Throws NOT_FOUND unless it has a learner in this group. */
-export async function requireGroup(group: string, context: Context): Promise<ClusterMembers> {
+/** Returns what the acceptors say. Throws NOT_FOUND unless it has a learner in this group. */
+export async function requireGroup(group: string, context: Context): Promise<Seen> {
   const { signal } = context.io;
   const acceptors = acceptorsOf(context, signal);
   const running = (await askLearners(context, '', signal)).filter((learner) => learner.group === group);
-  let { members } = await acceptors.look();
+  let seen = await acceptors.look();
   // The acceptors enter the group of a learner a second or two after it has connected.
-  const isBehind = (): boolean => running.some(({ id }) => groupOfLearner(members, id) !== group);
+  const isBehind = (): boolean => running.some(({ id }) => groupOfLearner(seen.members, id) !== group);
   for (const end = performance.now() + context.timeoutMs; isBehind() && performance.now() < end;) {
     await sleep(DEFAULT_TIMING.roundMs, undefined, { signal });
-    ({ members } = await acceptors.look());
+    seen = await acceptors.look();
   }
-  const groups = listGroups(members);
-  if (groups.includes(group)) return members;
+  const groups = listGroups(seen.members);
+  if (groups.includes(group)) return seen;
   throw new SynodError(
     'NOT_FOUND',
     `no learner is in group ${JSON.stringify(group)}; the groups are ${groups.join(', ')}. A learner joins a group with its setting --group`,
@@ -50,12 +57,39 @@ export async function placeNew(store: StoreEntry, group: string, context: Contex
   }
 }
 
-/** Removes the placement of a deleted store, which would keep the last learner of its group from leaving. */
-export async function unplace(store: StoreEntry, cluster: string, context: Context): Promise<void> {
-  const learners = await askLearners(context, cluster, context.io.signal);
-  const log = storeLog(store.number);
-  if (learners.some(({ members }) => members?.placements.some((each) => each.log === log)))
-    await place(store, [DEFAULT_GROUP], context).catch((error: unknown) =>
-      context.io.err(`The store is deleted, but the list of members still places it in a group: ${messageOf(error)}`),
+/** Removes the placements of all deleted stores, which would keep the last learner of a group from leaving. */
+export async function unplaceDeleted(context: Context): Promise<void> {
+  try {
+    // The placements are read first, because a new store is listed before it is placed.
+    const learners = await askLearners(context, '', context.io.signal);
+    const placed = new Set(learners.flatMap(({ members }) => members?.placements.map(({ log }) => log) ?? []));
+    if (placed.size === 0) return;
+    const { stores } = await withClient(context, ['learner'], (client) => listedBy(client));
+    const deleted = placed.difference(new Set([DEFAULT_STORE, ...stores].map(({ number }) => storeLog(number))));
+    const change = { place: Array.from(deleted, (log) => ({ log, groups: [DEFAULT_GROUP] })) };
+    if (deleted.size > 0) await acceptorsOf(context, context.io.signal).changeMembers(change);
+  } catch (error) {
+    context.io.err(
+      `The list of members may still place a deleted store in a group; run this again: ${messageOf(error)}`,
     );
+  }
+}
+
+/** Throws FAILED_PRECONDITION if a store would survive fewer losses in the group `to` than it does in `from`. */
+export function requireAsSafe({ members, present }: Seen, from: string, to: string): void {
+  const voters = { ids: idsOf(present), quorum: quorumOf(present) };
+  const [before, after] = [from, to].map((group) => {
+    const log = storeLog(DEFAULT_STORE.number);
+    return ruleOfLog(makeHolderRule(applyChange(members, { place: [{ log, groups: [group] }] }), voters, 1), log);
+  }) as [HolderRule, HolderRule];
+  const zone = before.zones.find((each) => !after.zones.some((other) => other.zone === each.zone))?.zone;
+  if (after.count >= before.count && zone === undefined) return;
+  const why =
+    after.count < before.count
+      ? `has fewer than ${before.count} learners`
+      : `has no learner outside zone ${String(zone)}`;
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `group ${to} ${why}, so the store would survive fewer losses there. Add a learner to it, or give --force`,
+  );
 }

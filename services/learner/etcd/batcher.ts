@@ -186,7 +186,7 @@ export class Batcher {
  * Whether it only deletes, as to unlock, resign or revoke. A client that is ending may not wait for the answer, and others would then
  * wait until its lease ends.
  */
-function isCleanUp(change: Change): boolean {
+export function isCleanUp(change: Change): boolean {
   if (change.$case !== 'txn') return change.$case === 'deleteRange' || change.$case === 'leaseRevoke';
   const { success } = change.value;
   return success.length > 0 && success.every((op) => op.request?.$case === 'requestDeleteRange');

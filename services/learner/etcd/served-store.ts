@@ -14,6 +14,7 @@ import { putVarint, varintSize } from '../../../shared/machine/bytes.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 import { encoded } from '../../../shared/wire/encoded.ts';
 import { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { isCleanUp } from './batcher.ts';
 import type { Answering } from './batcher.ts';
 import { CatchingUp } from './catching-up.ts';
 import { LeaderCheck } from './leader-check.ts';
@@ -134,7 +135,8 @@ export class ServedStore {
     if (!this.#isCaughtUp(call)) await this.catchUp(call, 'serializable');
     // The rights come first, so that only those who may write raise the alarm.
     if (node.state.live.users.isOn) await this.#precheck(call, change);
-    if (WRITES.has(change.$case)) this.traffic.admitWrite(this.settings.rate);
+    // A lock whose release was refused would be held for as long as its lease is renewed.
+    if (WRITES.has(change.$case)) this.traffic.admitWrite(isCleanUp(change) ? undefined : this.settings.rate);
     if (change.$case === 'authDisable' && this.settings.owner !== undefined)
       throw new Refusal('invalid auth management');
     const growth = growthBy(node.state, change);

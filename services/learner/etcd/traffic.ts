@@ -38,9 +38,10 @@ export class Traffic {
     if (this.#samples.push({ ...this.totals, at: this.#clock.now() }) > SAMPLES) this.#samples.shift();
   }
 
+  /** It is rounded up, so that a single refusal shows. */
   perSecond(kind: keyof Calls): number {
     const [oldest] = this.#samples;
     const ms = this.#clock.now() - (oldest?.at ?? Infinity);
-    return oldest === undefined || ms <= 0 ? 0 : (1_000 * (this.totals[kind] - oldest[kind])) / ms;
+    return oldest === undefined || ms <= 0 ? 0 : Math.ceil((1_000 * (this.totals[kind] - oldest[kind])) / ms);
   }
 }

@@ -84,8 +84,8 @@ export function storeCells(row: StoreRow): string[] {
     movingTo === null ? group : `${group} → ${movingTo}`,
     keys === null ? '–' : String(keys),
     bytes === null || quota === null ? '–' : `${bytesText(bytes)}/${bytesText(quota)}`,
-    row.writesPerSecond.toFixed(0),
-    row.readsPerSecond.toFixed(0),
+    String(row.writesPerSecond),
+    String(row.readsPerSecond),
     troubles.join(', ') || '–',
   ];
 }

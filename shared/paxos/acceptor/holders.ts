@@ -9,7 +9,7 @@ export interface HolderRule {
   readonly zones: readonly { readonly zone: string; readonly outside: readonly number[] }[];
   /** The rule of a log that only some of these learners hold (R19); undefined for any other log. */
   readonly narrowed?: (log: string) => HolderRule | undefined;
-  /** The number of the list of members that `narrowed` follows. */
+  /** The number of the list of members that `narrowed` follows. Rules are compared as JSON, in which a function does not show. */
   readonly list?: number;
 }
 

@@ -10,7 +10,7 @@ const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
 const SIGNING_KEYS = new Set(['rsa', 'rsa-pss', 'ed25519', 'ed448', 'prime256v1', 'secp384r1', 'secp521r1']);
 
 /** The certificates in a file that can be read. Only PEM counts: `X509Certificate` also reads DER, which TLS ignores. */
-function certificatesInPem(file: Buffer): X509Certificate[] {
+export function certificatesInPem(file: Buffer): X509Certificate[] {
   return (file.toString('latin1').match(PEM) ?? []).flatMap((text) => {
     try {
       return [new X509Certificate(text)];

@@ -2,14 +2,18 @@
  * Who is let in at the port of a private store. A tenant has a certificate of the cluster that names its store, `tenant/STORE.USER`, or one
  * from the store's own authority. Either makes it a client of that store, and is refused at every other port.
  */
-import type { TLSSocket } from 'node:tls';
+import { X509Certificate } from 'node:crypto';
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import type { Caller } from '../../wire/codec/header.ts';
 import type { SecuredServer } from '../serve.ts';
-import { asAnchors } from './chain.ts';
+import { asAnchors, certificatesInPem } from './chain.ts';
 import type { Identities } from './identity.ts';
 import { knownBy } from './membership.ts';
 import type { Known } from './membership.ts';
 import { clientNamedIn } from './store-certificates.ts';
+
+/** Node names a root as its own issuer, so a chain has no end of its own. */
+const CHAIN_MAX = 8;
 
 export interface PrivateStore {
   readonly name: string;
@@ -30,9 +34,13 @@ export function securePrivately(
   cluster: ClusterTls | undefined,
 ): SecuredServer {
   const identify = (socket: TLSSocket): Known => {
-    const isOfCluster = typeof cluster?.identities.read(socket.getPeerCertificate().subjectaltname) === 'object';
-    const hasAuthority = store.ca() !== undefined;
-    if (hasAuthority && !isOfCluster) return knownBy(socket, ({ subject }) => clientNamedIn(subject));
+    const ca = store.ca();
+    const hasAuthority = ca !== undefined;
+    // The store's authority may be that of the cluster, whose other tenants must not pass for clients.
+    const named = cluster?.identities.read(socket.getPeerCertificate().subjectaltname);
+    const isTenant = typeof named === 'object' && named.role === 'tenant';
+    if (hasAuthority && !isTenant && isSignedBy(socket, ca))
+      return knownBy(socket, ({ subject }) => clientNamedIn(subject));
     const known = (hasAuthority && cluster !== undefined ? cluster.secured : usual).identify(socket) as Known;
     if ('unknown' in known) return known;
     const tenant = asTenantOf(store.name, known.caller);
@@ -49,6 +57,20 @@ export function securePrivately(
       return { ...usual.tls(), ca, requestCert: true, rejectUnauthorized: false };
     },
   };
+}
+
+/** TLS at this port also trusts the cluster's authority, and does not say which of the two a chain has ended in. */
+function isSignedBy(socket: TLSSocket, ca: string): boolean {
+  if (!socket.authorized) return false;
+  const authorities = certificatesInPem(Buffer.from(ca));
+  let link: Partial<DetailedPeerCertificate> = socket.getPeerCertificate(true);
+  for (let depth = 0; link.raw !== undefined && depth < CHAIN_MAX; depth++) {
+    const certificate = new X509Certificate(link.raw);
+    if (authorities.some(({ publicKey }) => certificate.verify(publicKey))) return true;
+    link = link.issuerCertificate ?? {};
+    if (link.raw !== undefined && !certificate.verify(new X509Certificate(link.raw).publicKey)) return false;
+  }
+  return false;
 }
 
 function asTenantOf(store: string, { name }: Caller): Caller | undefined {

@@ -10,7 +10,7 @@ import { silentLog } from '../../support/silent-log.ts';
 const STORE = storeLog(2);
 const APPLIED = 100;
 
-/** Learner 1 of the default group, which has applied the store. Learners 3 and 4 are in the group `large`. */
+/** Learner 1 of the default group, which has applied the store. Learners 3 and 4 are in the group `large`, and 5 is alone in its own. */
 function learner() {
   let list: ClusterMembers | undefined;
   const [dropped, asked] = [[] as string[], new Set<string>()];
@@ -25,9 +25,16 @@ function learner() {
     dropStore: (log: string) => dropped.push(log),
   };
   const placement = new Placement(node as never, 'default', silentLog);
-  const add = [1, 2, 3, 4].map(
+  const add = [1, 2, 3, 4, 5].map(
     (id) =>
-      ({ role: 'learner', id, address: '', zone: '', isPinned: false, ...(id > 2 && { group: 'large' }) }) as const,
+      ({
+        role: 'learner',
+        id,
+        address: '',
+        zone: '',
+        isPinned: false,
+        ...(id > 2 && { group: id === 5 ? 'single' : 'large' }),
+      }) as const,
   );
   const place = (number: number, ...groups: string[]): void => {
     list = { ...applyChange(NO_MEMBERS, { add, place: [{ log: STORE, groups }] }), number };
@@ -68,10 +75,10 @@ test('a report counts only under the list that this learner has, because its sen
   expect(dropped).toEqual([STORE]);
 });
 
-test('a store stays while its group has no learner', () => {
+test.each(['gone', 'single'])('a store stays while its group has fewer than two learners: %s', (group) => {
   const { place, report, dropped } = learner();
-  place(3, 'gone');
-  for (const id of [2, 3, 4]) report(id, APPLIED, 3);
+  place(3, group);
+  for (const id of [2, 3, 4, 5]) report(id, APPLIED, 3);
   expect(dropped).toEqual([]);
 });
 

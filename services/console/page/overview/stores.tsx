@@ -53,8 +53,8 @@ function Line({ store }: { readonly store: StoreLine }): VNode {
       <td>{movingTo === null ? group : t(`${group}, moving to ${movingTo}`, `${group}，正迁往 ${movingTo}`)}</td>
       <td class="number">{keys === null ? '–' : count(keys)}</td>
       <td class="number">{bytes === null || quota === null ? '–' : `${size(bytes)} / ${size(quota)}`}</td>
-      <td class="number">{count(Math.round(store.writesPerSecond))}</td>
-      <td class="number">{count(Math.round(store.readsPerSecond))}</td>
+      <td class="number">{count(store.writesPerSecond)}</td>
+      <td class="number">{count(store.readsPerSecond)}</td>
       <td>
         {faults.length > 0 && <State health="bad">{faults.join(', ')}</State>}
         {store.refusedPerSecond > 0 && <State health="warn">{t('at its rate limit', '已达速率上限')}</State>}

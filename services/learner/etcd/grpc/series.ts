@@ -33,8 +33,7 @@ export function withEtcdSeries(
       return line.includes(COMMITS.own) ? [line.replace(COMMITS.own, COMMITS.etcd)] : [];
     });
     return [
-      ...(showsLearner ? [own] : []),
-      ...commits,
+      ...(showsLearner ? [own, ...commits] : []),
       ...ofStore(store, status, hasLeader),
       ...ofCalls(calls),
       '',

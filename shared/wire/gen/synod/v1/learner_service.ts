@@ -1846,13 +1846,13 @@ export const StoreUse: MessageFns<StoreUse> = {
       writer.uint32(34).string(v!);
     }
     if (message.writesPerSecond !== 0) {
-      writer.uint32(41).double(message.writesPerSecond);
+      writer.uint32(40).uint32(message.writesPerSecond);
     }
     if (message.readsPerSecond !== 0) {
-      writer.uint32(49).double(message.readsPerSecond);
+      writer.uint32(48).uint32(message.readsPerSecond);
     }
     if (message.refusedPerSecond !== 0) {
-      writer.uint32(57).double(message.refusedPerSecond);
+      writer.uint32(56).uint32(message.refusedPerSecond);
     }
     return writer;
   },
@@ -1903,27 +1903,27 @@ export const StoreUse: MessageFns<StoreUse> = {
             continue;
           }
           case 5: {
-            if (tag !== 41) {
+            if (tag !== 40) {
               break;
             }
 
-            message.writesPerSecond = reader.double();
+            message.writesPerSecond = reader.uint32();
             continue;
           }
           case 6: {
-            if (tag !== 49) {
+            if (tag !== 48) {
               break;
             }
 
-            message.readsPerSecond = reader.double();
+            message.readsPerSecond = reader.uint32();
             continue;
           }
           case 7: {
-            if (tag !== 57) {
+            if (tag !== 56) {
               break;
             }
 
-            message.refusedPerSecond = reader.double();
+            message.refusedPerSecond = reader.uint32();
             continue;
           }
         }
