@@ -87,7 +87,7 @@ export async function undoKeys(options: UndoOptions, context: StoreContext): Pro
     for (const line of json ? [JSON.stringify({ stage: 'planned', ...plan })] : summaryOf(plan)) io.out(line);
     if (writesIn(plan) === 0 || options.dryRun === true) return OK;
     if (options.yes !== true) await requireYes(io);
-    return writeAll(client, spool, plan, context);
+    return writeAll(client, spool, plan, options.revision !== undefined, context);
   }).finally(() => spool.close());
 }
 
@@ -156,7 +156,13 @@ function summaryOf(counts: Counts): string[] {
   ];
 }
 
-async function writeAll(client: StoreClient, spool: Spool, plan: Plan, { io, json }: StoreContext): Promise<number> {
+async function writeAll(
+  client: StoreClient,
+  spool: Spool,
+  plan: Plan,
+  isOneRevision: boolean,
+  { io, json }: StoreContext,
+): Promise<number> {
   const { revision } = plan;
   const tally = { written: 0, left: 0 };
   await changeBy(io, client, async () => {
@@ -182,7 +188,8 @@ async function writeAll(client: StoreClient, spool: Spool, plan: Plan, { io, jso
     throw new PartialError(message, EXIT.unknown, { ...tally, revision });
   });
   const { written, left } = tally;
-  const back = written === 0 ? '' : `; --to ${revision} takes that back`;
+  // After --revision there may be no prefix, and --to with --all would also revert what others have written since.
+  const back = written === 0 || isOneRevision ? '' : `; --to ${revision} takes that back`;
   io.out(
     json
       ? JSON.stringify({ stage: 'done', ...tally, revision })

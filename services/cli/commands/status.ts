@@ -27,6 +27,7 @@ import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
 import { describeDownZone, describeZones } from '../../../shared/ops/diagnosis/zones.ts';
+import { DEFAULT_GROUP, groupOf } from '../../../shared/membership/groups.ts';
 import { findMember } from '../../../shared/membership/member-list.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { answering, isReady, isSame, statedProtocol, whoOf } from '../../../shared/ops/member.ts';
@@ -418,8 +419,15 @@ function factNote(said: Said, all: boolean): string {
     }
     case 'proposer':
       return `leads ${said.status.led}, ${said.status.inFlight} in flight`;
-    case 'learner':
-      return said.status.subscribers === 0 ? '' : `${said.status.subscribers} subscribers`;
+    case 'learner': {
+      const { subscribers, members } = said.status;
+      const group = groupOf(said.status);
+      const hasGroups = group !== DEFAULT_GROUP || (members?.placements.length ?? 0) > 0;
+      return [
+        ...(hasGroups ? [`group ${group}`] : []),
+        ...(subscribers === 0 ? [] : [`${subscribers} subscribers`]),
+      ].join(', ');
+    }
   }
 }
 

@@ -49,7 +49,7 @@ export async function moveStore(
   else if (isDone) out(`store ${name} is in group ${to}: ${urls.join(',')}`);
   else {
     out(`store ${name} is also served by group ${to}: ${urls.join(',')}`);
-    out(`Send its clients there. Group ${from} serves it until you run synodctl store move ${name} ${to} --finish`);
+    out(`Send its clients there. It stays in group ${from} until you run synodctl store move ${name} ${to} --finish`);
   }
   return OK;
 }

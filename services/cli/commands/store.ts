@@ -161,7 +161,10 @@ function placeText(store: StoreEntry, learners: readonly Learner[]): string {
   if (learners.length === 0)
     return 'no learner says that it serves clients of etcd; start them with --etcd-listen, or update them';
   const { urls, notServed } = placesOf(store, learners);
-  return [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim() || 'no learner of its group answers';
+  return (
+    [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim() ||
+    'no learner of its group answers: start one, with its --group'
+  );
 }
 
 function plain(store: StoreEntry, learners: readonly Learner[] | undefined): object {
@@ -201,14 +204,18 @@ function cells(store: StoreEntry, learners: readonly Learner[]): string[] {
   return [store.name, placeText(store, learners), limitsText(store), storeLog(store.number)];
 }
 
-function limitsText({ quota, keepMs, keepRevisions, rate }: StoreLimits): string {
+function limitsText({ quota, keepMs, keepRevisions, rate, owner, ca }: StoreEntry): string {
   const limits = [
     ...(quota === undefined ? [] : [sizeText(quota)]),
     ...(keepMs === undefined ? [] : [`revisions of ${durationText(keepMs)}`]),
     ...(keepRevisions === undefined ? [] : [countText(keepRevisions, 'revision')]),
     ...(rate === undefined ? [] : [`${countText(rate, 'write')} a second`]),
   ];
-  return limits.join(', ') || 'as set at the learners';
+  const privacy = [
+    ...(owner === undefined ? [] : [`owner ${owner}`]),
+    ...(ca === undefined ? [] : ['its own authority']),
+  ];
+  return [limits.join(', ') || 'as set at the learners', ...privacy].join('; ');
 }
 
 /** Returns a function that applies the flags to a store's present limits. Throws UsageError. */

@@ -118,7 +118,8 @@ function reasonIn(sentence: string): Reason | undefined {
 
 /** What to do about some refusals. */
 const ADVICE: Partial<Record<Reason, string>> = {
-  'user-required': 'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes)',
+  'user-required':
+    'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes), or the certificate of a user',
   'no-space':
     'the store is full, or the disk of a learner: delete keys and compact, or make room; then let it go on with synodctl kv alarm --off --endpoint HOST:PORT',
   compacted: 'it cannot be read any more',
