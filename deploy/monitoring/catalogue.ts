@@ -1,7 +1,6 @@
 /** All metrics of all roles, by the very registries that the roles fill. */
 import { acceptorMetrics, callMetrics } from '../../services/acceptor/metrics.ts';
 import { LearnerMetrics } from '../../services/learner/metrics.ts';
-import type { StoreServer } from '../../services/learner/etcd/grpc/server.ts';
 import { exposeStores } from '../../services/learner/etcd/grpc/store-metrics.ts';
 import { DEFAULT_STORE } from '../../shared/machine/stores.ts';
 import { DEFAULT_GROUP } from '../../shared/membership/groups.ts';
@@ -49,7 +48,13 @@ async function scrapeOf(role: Role): Promise<string> {
     proposerMetrics(metrics, [1]).gauges(zero as Parameters<ReturnType<typeof proposerMetrics>['gauges']>[0]);
   else {
     new LearnerMetrics(metrics, [1], zero as ConstructorParameters<typeof LearnerMetrics>[2]);
-    const store = { entry: DEFAULT_STORE, node: {}, traffic: { totals: {} } } as StoreServer;
+    const store = {
+      entry: DEFAULT_STORE,
+      quotaBytes: 0,
+      bytes: 0,
+      use: undefined,
+      calls: { writes: 0, reads: 0, refused: 0 },
+    };
     exposeStores(metrics, DEFAULT_GROUP, () => [store]);
   }
   const self = { cluster: '', configuration: '', role, id: 1, incarnation: undefined } as const;

@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => (harness as Harness | undefined)?.stop());
 
 const run = (...args: string[]) => synodctl(harness.cluster.portBase, args);
-async function ctl(...args: string[]): Promise<any[]> {
+async function ctl(...args: string[]): Promise<Record<string, unknown>[]> {
   const { code, out, err } = await run(...args, '--json');
   if (code !== 0) throw new Error(`${args.join(' ')}: ${err}`);
   return out
@@ -33,13 +33,19 @@ const urlsOf = (learners: number[], offset = 0): string[] => learners.map((id) =
 const statusOf = async (learner: number) =>
   (await (await fetch(`http://${harness.member('learner', learner).http}/status.json`)).json()) as { logs: number };
 
-async function call(address: string, ...[method, request]: Parameters<Peer['call']>): Promise<any> {
+interface Answer {
+  readonly header: { readonly revision: string };
+  readonly members: readonly { readonly clientURLs: string[] }[];
+  readonly kvs: unknown;
+}
+
+async function call(address: string, ...[method, request]: Parameters<Peer['call']>): Promise<Answer> {
   const peer = new Peer(address);
-  return peer.call(method, request).finally(() => peer.close());
+  return peer.call(method, request).finally(() => peer.close()) as Promise<Answer>;
 }
 const listedAt = async (address: string): Promise<string[]> =>
   (await call(address, ClusterService.memberList, { linearizable: true })).members
-    .flatMap((each: any) => each.clientURLs)
+    .flatMap((each) => each.clientURLs)
     .sort();
 
 test('a group without learners is refused before anything changes', async () => {

@@ -62,7 +62,7 @@ async function waitUntilServed(
   context: Context,
 ): Promise<string[]> {
   const { signal, err } = context.io;
-  for (let said = ''; ; await sleep(DEFAULT_TIMING.roundMs, undefined, { signal })) {
+  for (let said = ''; ;) {
     const learners = (await askLearners(context, cluster, signal)).filter(({ isOther }) => isOther !== true);
     // Meanwhile an operator may remove a learner that is down, or call the move off.
     const newest = learners.reduce(
@@ -87,6 +87,7 @@ async function waitUntilServed(
     if (!learners.some(({ group }) => group === from)) waits.push(`no learner of group ${from} answers`);
     const line = `${done} of ${holders.length} learners have caught up; ${waits.join('; ')}`;
     if (line !== said) err(showLine((said = line)));
+    await sleep(DEFAULT_TIMING.roundMs, undefined, { signal });
   }
 }
 

@@ -16,7 +16,7 @@ import type { Host } from '../../../../shared/host/host.ts';
 import { storeLog } from '../../../../shared/kv/log.ts';
 import { AlarmType } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreUse } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { Traffic } from '../traffic.ts';
+import type { Calls, Traffic } from '../traffic.ts';
 import { STORE_RIGHTS } from '../../../../shared/wire/store-rights.ts';
 import type { LearnerConfig } from '../../config.ts';
 import { gateway } from './gateway.ts';
@@ -120,7 +120,15 @@ export class StoreServer {
     return this.#store.traffic;
   }
 
-  /** Undefined while the store is not loaded here. */
+  get calls(): Calls {
+    return this.traffic.totals;
+  }
+
+  /** The size of its keys and values. It is undefined while the store is not loaded here, and so is `use`. */
+  get bytes(): number | undefined {
+    return this.node.known?.live.events.bytes;
+  }
+
   get use(): StoreUse | undefined {
     const { node, traffic } = this;
     if (node.known === undefined) return undefined;

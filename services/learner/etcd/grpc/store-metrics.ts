@@ -2,30 +2,29 @@
 import type { Metrics } from '../../../../shared/process/telemetry/metrics.ts';
 import type { StoreServer } from './server.ts';
 
+/** What is read of a store that this learner serves. */
+type Measured = Pick<StoreServer, 'entry' | 'quotaBytes' | 'use' | 'bytes' | 'calls'>;
+
 /** A learner may hold 1,000 stores. The oldest have series of their own, and the others are added up under `OTHERS`. */
 const NAMED_MAX = 100;
 /** No store can have this name. */
 const OTHERS = '(others)';
 
-const SERIES: readonly (readonly [name: string, help: string, read: (server: StoreServer) => number | undefined])[] = [
-  ['keys', 'Keys of a store', ({ node }) => node.known?.live.index.keyCount],
-  [
-    'bytes',
-    'Size of the keys and values of a store, earlier revisions included',
-    ({ node }) => node.known?.live.events.bytes,
-  ],
+const SERIES: readonly (readonly [name: string, help: string, read: (server: Measured) => number | undefined])[] = [
+  ['keys', 'Keys of a store', ({ use }) => use?.keys],
+  ['bytes', 'Size of the keys and values of a store, earlier revisions included', ({ bytes }) => bytes],
   ['quota_bytes', 'The size above which a store takes no more', ({ quotaBytes }) => quotaBytes],
   ['alarms', 'Alarms of a store that are on', ({ use }) => use?.alarms.length],
-  ['writes_total', 'Writes to a store at this learner', ({ traffic }) => traffic.totals.writes],
-  ['reads_total', 'Reads of a store at this learner', ({ traffic }) => traffic.totals.reads],
+  ['writes_total', 'Writes to a store at this learner', ({ calls }) => calls.writes],
+  ['reads_total', 'Reads of a store at this learner', ({ calls }) => calls.reads],
   [
     'refused_total',
     'Writes that this learner has refused because of the rate of their store',
-    ({ traffic }) => traffic.totals.refused,
+    ({ calls }) => calls.refused,
   ],
 ];
 
-export function exposeStores(metrics: Metrics, group: string, servers: () => Iterable<StoreServer>): void {
+export function exposeStores(metrics: Metrics, group: string, servers: () => Iterable<Measured>): void {
   for (const [name, help, read] of SERIES)
     metrics.seriesOf(name.endsWith('_total') ? 'counter' : 'gauge', `synod_learner_etcd_${name}`, help, () => {
       const sums = new Map<string, number>();

@@ -86,7 +86,7 @@ export class Stores {
         number,
         name,
         groups: [...groupsOf(replica.known.members(), log)],
-        bytes: server?.node.known?.live.events.bytes,
+        bytes: server?.bytes,
         use: server?.use,
         url: server?.url ?? '',
         failure: this.#failed.get(log) ?? '',
