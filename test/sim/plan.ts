@@ -127,21 +127,13 @@ const DECREES = 6;
 const FAST_DECREES = 8;
 /** Clients that propose FAST, whatever the setup says of the others. */
 export const FAST_CLIENTS = 3;
-/**
- * Quorum systems are drawn from a stream of their own, so that seeds which get none have the plans that they had before there was a
- * choice. Among those are the pinned seeds.
- */
+/** Each feature is drawn from a random stream of its own, so adding one leaves the plans of the seeds that do not get it unchanged. */
 const QUORUM_STREAM = 40 << 16;
-
-/** So are shortages of files: most seeds have none, and the pinned ones are among those. */
 const SHORTAGE_STREAM = 47 << 16;
-
-/** Likewise: most seeds, the pinned ones among them, have no such logs. */
 const BAD_ENTRY_STREAM = 0x0bad1003;
 /** Logs that hold what cannot be applied begin with this. They stop; all others must finish. */
 export const BAD_LOG = 'bad-';
 
-/** From sources of their own, too. */
 const ROT_STREAM = 0x0707d15c;
 const RETENTION_STREAM = 0x4e7e4710;
 export const RETENTION = machineLog('retention');
@@ -149,7 +141,6 @@ const KEPT_LOG = 'kept';
 const END_STREAM = 0x0e4d10a6;
 /** A log that is ended while clients use it. */
 export const ENDED_LOG = 'ended';
-/** Most seeds, the pinned ones among them, have no store. */
 const STORE_STREAM = 0x0e7cd736;
 /** What clients do with logs and decrees. */
 const ORDINARY: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propose', 'fast-decree', 'read']);

@@ -76,6 +76,7 @@ const STORES: readonly Step[] = [
   ['client', 'kv compact 2', /before revision 2/],
   ['operator', 'store create copy', /copy/],
   ['operator', 'store set copy --quota 64MiB', /64/],
+  ['operator', 'store move copy default', /copy is in group default/],
   ['reader', 'store list', /copy/],
   ['client', 'snapshot save $DIR/saved', /holds a snapshot/],
   ['operator', 'snapshot restore $DIR/saved --endpoint $COPY', /1 key/],

@@ -60,7 +60,7 @@ const KEPT: ReadonlySet<string> = new Set([
 const STRETCH = 2;
 const ACCEPTORS_MAX = 7;
 
-/** One seed in six. The first twenty and the pinned ones are not among them. */
+/** One seed in six. The first twenty are not among them. */
 export function hasChanges(seed: number): boolean {
   return seed > 20 && seed % 6 === 4;
 }
