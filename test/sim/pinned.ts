@@ -53,4 +53,8 @@ export const PINNED: readonly PinnedSeed[] = [
     seed: 871,
     why: 'a lost zone could not leave the list of members, because the other learners had ended a log and no longer reported its slots',
   },
+  {
+    seed: 1755,
+    why: 'the learners of a new group asked only one another for the store, and never those of the group that it had left',
+  },
 ];

@@ -91,9 +91,9 @@ export class Copier {
   #start(log: FollowedLog, attempts: CopyAttempts): void {
     this.#queued.delete(log);
     const learners = this.#ports.learners().filter((each) => log.majority?.includes(each) ?? true);
-    // After a failure all learners are asked, because those of a store's former group may be the only ones that have it.
+    // After a failure or an empty answer all learners are asked, because those of a store's former group may be the only ones that have it.
     const isLikely = (each: number): boolean =>
-      each === attempts.giver || this.#node.placement.isOwnedBy(each, log.name);
+      each === attempts.giver || (this.#node.placement.isOwnedBy(each, log.name) && !this.isLost(log.name, [each]));
     const quick = attempts.failures > 0 ? [] : learners.filter((each) => isLikely(each) && !this.#slow.has(each));
     const among = quick.length > 0 ? quick : learners;
     const learner = among.find((each) => each === attempts.giver) ?? among[attempts.turn++ % among.length];

@@ -72,6 +72,7 @@ export class SimStore {
   readonly #ports: SimStorePorts;
   readonly #handlers: Readonly<Record<string, unknown>>;
   /** The numbers by which the oracle knows changes. */
+  readonly #watches = new Set<() => void>();
   readonly #numbers = new WeakMap<object, number>();
   /** How much of the log each read has seen. */
   readonly #seen = new WeakMap<Call, Omit<Read, 'response'>>();
@@ -127,6 +128,8 @@ export class SimStore {
     const stopCompacting = new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
     this.stop = () => {
       isStopped = true;
+      // A learner closes the port of a store that has left its group, and with it all streams.
+      for (const close of this.#watches) close();
       stopCompacting();
       node.stop();
     };
@@ -179,7 +182,12 @@ export class SimStore {
       // After a SynodError its client hears nothing more, and asks another learner.
       if (stream.ending === 'failed' && !(stream.error instanceof SynodError)) fail(stream.error);
     });
-    return () => stream.cancel();
+    const close = (): void => {
+      this.#watches.delete(close);
+      stream.cancel();
+    };
+    this.#watches.add(close);
+    return close;
   }
 
   async #ask<T>(method: string, request: unknown, call: Call): Promise<T> {
