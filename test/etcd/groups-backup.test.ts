@@ -39,8 +39,13 @@ async function rowOf(name: string): Promise<{ name: string; urls: string[] }> {
   return lines.map((line) => JSON.parse(line)).find((store) => store.name === name);
 }
 async function kv(store: string, ...args: string[]): Promise<string> {
-  await eventually(`store ${store} is served`, async () => (await rowOf(store)).urls.length > 0);
-  return ctl('kv', ...args, '--endpoint', (await rowOf(store)).urls.join(','));
+  // After a restore, the default group serves every store for a moment, until the first list of members reaches it.
+  const { out } = await eventually(`store ${store} answers`, async () => {
+    const { urls } = await rowOf(store);
+    const ended = urls.length > 0 && (await run('kv', ...args, '--endpoint', urls.join(',')));
+    return ended && !ended.err.includes('the connection is refused') && ended;
+  }).then((ended) => (ended.code === 0 ? ended : Promise.reject(new Error(ended.err))));
+  return out;
 }
 
 async function putAndBackUp(store: string, key: string): Promise<void> {

@@ -2,6 +2,8 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { ClusterService, KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { connect } from '../../shared/client/index.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
+import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { listens } from '../../shared/rpc/listens.ts';
 import { built, eventually, Harness, synodctl } from '../support/cluster.ts';
 import { Peer } from '../support/etcd-peer.ts';
@@ -30,8 +32,13 @@ const rowOf = async (name: string) => (await ctl('store', 'list')).find((store) 
 const addressOf = (learner: number, offset = 0): string =>
   harness.member('learner', learner).etcd!.replace(/\d+$/, (port) => String(Number(port) + offset));
 const urlsOf = (learners: number[], offset = 0): string[] => learners.map((id) => `http://${addressOf(id, offset)}`);
-const statusOf = async (learner: number) =>
-  (await (await fetch(`http://${harness.member('learner', learner).http}/status.json`)).json()) as { logs: number };
+/** The logs of the stores that a learner has on its disk. */
+async function storeLogsAt(learner: number): Promise<string[]> {
+  const request = { header: undefined, log: '', after: '', limit: 0, all: true };
+  const at = harness.at(harness.member('learner', learner).grpc);
+  const { logs } = await at.unary(LearnerServiceService.logs, request, { timeoutMs: 60_000 });
+  return logs.flatMap(({ log, applied }) => (isStoreLog(log) && applied > 0 ? log : []));
+}
 
 interface Answer {
   readonly header: { readonly revision: string };
@@ -84,7 +91,7 @@ test('a store moves under writes, with its history and leases, and the old group
     PutRequest.fromPartial({ key: utf8('old'), value: utf8('1') }),
   );
   await call(addressOf(1), KVService.put, PutRequest.fromPartial({ key: utf8('old'), value: utf8('2') }));
-  const logsBefore = (await statusOf(1)).logs;
+  expect(await storeLogsAt(1)).toEqual(['synod.machine.store.1']);
 
   expect(await ctl('store', 'move', 'default', 'large')).toEqual([
     { name: 'default', group: 'default', movingTo: 'large', urls: urlsOf([3, 4]) },
@@ -94,7 +101,7 @@ test('a store moves under writes, with its history and leases, and the old group
   await eventually('all four are members', async () => (await listedAt(addressOf(1))).length === 4);
 
   await ctl('store', 'move', 'default', 'large', '--finish');
-  await eventually('the old group has dropped the store', async () => (await statusOf(1)).logs < logsBefore);
+  await eventually('the old group has dropped the store', async () => (await storeLogsAt(1)).length === 0);
   for (const id of [1, 2]) await clients.remove(id);
   expect(await listens(addressOf(1))).toBe(false);
   expect(await listedAt(addressOf(3))).toEqual(urlsOf([3, 4]));
@@ -130,5 +137,5 @@ test('a store moves back, and a deleted one leaves no placement', async () => {
   await ctl('store', 'move', 'default', 'default', '--finish');
   expect((await run('kv', 'get', 'after', '--endpoint', addressOf(2))).out).toContain('restart');
   await ctl('store', 'delete', 'orders', '--yes');
-  await eventually('the group holds no store', async () => (await statusOf(3)).logs === (await statusOf(1)).logs - 2);
+  await eventually('the group holds no store', async () => (await storeLogsAt(3)).length === 0);
 });

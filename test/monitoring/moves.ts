@@ -32,8 +32,9 @@ export const MAY_STAY_ZERO: readonly string[] = [
   ...ofAll('log_lines_dropped_total', 'trace_dropped', 'grpc_unfinished_request_bytes', 'grpc_refused_total'),
   ...of('proposer', 'session_waiting', 'waiting_for_logs'),
   ...of('acceptor', 'follow_dropped_total', 'followers_behind'),
-  ...of('learner', 'dropped_votes'),
+  ...of('learner', 'dropped_votes', 'etcd_refused_total'),
   // Damage, and full disks.
+  ...of('learner', 'etcd_alarms'),
   ...of('proposer', 'stopped_logs'),
   ...of('acceptor', 'refused_logs'),
   ...of('learner', 'stuck_logs', 'digest_mismatches', 'stopped_logs', 'disk_nearly_full', 'kv_full'),

@@ -5,7 +5,7 @@ import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../shared/machine/stores.ts';
-import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
+import { DEFAULT_GROUP, groupOf } from '../../../shared/membership/groups.ts';
 import { idsOf, quorumOf } from '../../../shared/membership/configuration.ts';
 import { makeHolderRule } from '../../../shared/membership/zones.ts';
 import { ruleOfLog } from '../../../shared/paxos/acceptor/holders.ts';
@@ -23,10 +23,13 @@ import type { Context } from '../context.ts';
 export async function requireGroup(group: string, context: Context): Promise<Seen> {
   const { signal } = context.io;
   const acceptors = acceptorsOf(context, signal);
-  const running = (await askLearners(context, '', signal)).filter((learner) => learner.group === group);
+  const running = await askLearners(context, '', signal);
   let seen = await acceptors.look();
-  // The acceptors enter the group of a learner a second or two after it has connected.
-  const isBehind = (): boolean => running.some(({ id }) => groupOfLearner(seen.members, id) !== group);
+  // The acceptors enter the group of a learner a second or two after it has connected. An error must name all groups.
+  const isBehind = (): boolean => {
+    const unlisted = running.filter((learner) => groupOfLearner(seen.members, learner.id) !== groupOf(learner));
+    return unlisted.some((learner) => groupOf(learner) === group || !listGroups(seen.members).includes(group));
+  };
   for (const end = performance.now() + context.timeoutMs; isBehind() && performance.now() < end;) {
     await sleep(DEFAULT_TIMING.roundMs, undefined, { signal });
     seen = await acceptors.look();

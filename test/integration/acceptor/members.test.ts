@@ -37,7 +37,7 @@ afterEach(async () => {
 });
 
 function change(fields: object, connection = to(acceptor())) {
-  const request = { header: undefined, add: [], remove: [], needed: 0, ...fields };
+  const request = { header: undefined, add: [], remove: [], place: [], needed: 0, ...fields };
   return connection.unary(ConfigurationServiceService.changeMembers, request, CALL);
 }
 
