@@ -38,6 +38,11 @@ learners:
   # Further groups of learners, by name, such as `blue: { firstId: 101 }`. They need store.services. The ids of a group count up from
   # firstId, which must never change, so leave room to grow. A group may have its own replicas, storage, storageClass and resources.
   groups: {}
+  # Your own state machines: a ConfigMap with the files of a module, and the one of them that exports `machines`. For a new version,
+  # name another ConfigMap, and the learners are restarted one at a time (docs/use/state-machines.md).
+  machines:
+    configMap: ''
+    file: index.mjs
 
 # Of each member, unless its role says otherwise. The heap follows the limit of memory. The limit of processor time is more than
 # Node's threads take, because a throttled member looks like a slow peer.

@@ -8,6 +8,7 @@
 {{- $isAcceptor := eq $role "acceptor" }}
 {{- $isHeld := and $isAcceptor $.Values.scaler.enabled }}
 {{- $stores := ternary (include "synod.storePorts" $ | fromJsonArray) list (eq $role "learner") }}
+{{- $machines := and (eq $role "learner") (dig "machines" "configMap" "" $.Values.learners) }}
 ---
 # Gives every pod a name of its own, and lists all of them.
 apiVersion: v1
@@ -140,6 +141,9 @@ spec:
             {{- if $isFurther }}
             - { name: SYNOD_GROUP, value: {{ quote $group }} }
             {{- end }}
+            {{- if $machines }}
+            - { name: SYNOD_MACHINES, value: /synod/machines/{{ $.Values.learners.machines.file | default "index.mjs" }} }
+            {{- end }}
             {{- if $own.storage }}
             # A folder of its own below the mount point, where a file system may keep a lost+found.
             - { name: SYNOD_DATA, value: /data/synod }
@@ -202,7 +206,14 @@ spec:
             - { name: data, mountPath: /data }
             {{- end }}
             - { name: tls, mountPath: /tls, readOnly: true }
+            {{- if $machines }}
+            # Below /synod, a module can import synod/machine and zod from the image.
+            - { name: machines, mountPath: /synod/machines, readOnly: true }
+            {{- end }}
       volumes:
+        {{- if $machines }}
+        - { name: machines, configMap: { name: {{ quote $machines }} } }
+        {{- end }}
         - {{ include "synod.tlsVolume" (list $ $role) }}
   {{- if $own.storage }}
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
