@@ -1,6 +1,8 @@
 version: v2
 modules:
   - path: proto
+    # It repeats a part of synod/v1 for clients, under the same names.
+    excludes: [proto/client]
 lint:
   use: [STANDARD]
   # Their names are etcd's.

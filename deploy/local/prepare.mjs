@@ -17,7 +17,16 @@ const PACKAGES_STAMP = at('node_modules', '.synod-stamp');
 const BUILD_STAMP = at('dist', '.synod-stamp');
 /** What the build reads; the same folders as in tsconfig.build.json. */
 const SOURCES = [
-  ...['shared', 'services', 'docs/learn/code', 'deploy/helm', 'deploy/local', 'deploy/monitoring', 'proto'],
+  ...[
+    'shared',
+    'services',
+    'docs/learn/code',
+    'docs/examples/bank',
+    'deploy/helm',
+    'deploy/local',
+    'deploy/monitoring',
+    'proto',
+  ],
   ...['sim', 'model', 'bench', 'chaos', 'linear', 'counts', 'etcd', 'kubernetes', 'console', 'support', 'upgrade'].map(
     (name) => `test/${name}`,
   ),

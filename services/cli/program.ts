@@ -27,6 +27,7 @@ import { logs, status } from './commands/status.ts';
 import type { StatusOptions } from './commands/status.ts';
 import { createStore, deleteStore, listStores, setStore } from './commands/store.ts';
 import type { StoreOptions } from './commands/store.ts';
+import { listMachines } from './commands/machine-list.ts';
 import { moveStore } from './commands/store-move.ts';
 import type { MoveOptions as StoreMoveOptions } from './commands/store-move.ts';
 import { top } from './commands/top.ts';
@@ -372,6 +373,12 @@ function machineCommands(program: Command, add: Add, cluster: Cluster): void {
     clusterOptions(add(program, name, about, [example]))
       .option('--base64', 'what is sent and shown is base64')
       .action(cluster(([machine = '', given = ''], options, context) => run(machine, given, options, context)));
+  const machine = program.command('machine').description('See the state machines of the learners.').exitOverride();
+  clusterOptions(
+    add(machine, 'list', "List each learner's state machines, with their versions and the hash of their module.", [
+      'synodctl machine list',
+    ]),
+  ).action(cluster((_args, _options, context) => listMachines(context)));
 }
 
 function clusterCommands(program: Command, add: Add, cluster: Cluster): void {

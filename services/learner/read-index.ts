@@ -167,6 +167,6 @@ export class ReadIndex {
       'UNAVAILABLE',
       `the end of log "${log}" could not be read within ${Math.round(ms)} ms: ${answered} of ${quorum.size} acceptors answered ` +
         `and ${connected()} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status${LOCAL_READ_ADVICE}`,
-    );
+    ).because('no-quorum');
   }
 }

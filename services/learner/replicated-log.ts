@@ -4,6 +4,7 @@
  * log's session table lets it take effect once (R12).
  */
 import { Backoff } from '../../shared/base/backoff.ts';
+import { joined } from '../../shared/base/bytes.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import { SESSION_OVER, shortened, SynodError } from '../../shared/base/errors.ts';
 import { Fifo } from '../../shared/base/fifo.ts';
@@ -48,6 +49,8 @@ export interface Result {
 export interface Proposals {
   readonly firstSequence: number;
   readonly payloads: Uint8Array[];
+  /** For each payload, the tag of its request. */
+  readonly requests?: Uint8Array;
   readonly acknowledged: number;
   /** An earlier attempt may take effect. */
   readonly retry: boolean;
@@ -90,8 +93,8 @@ export interface Proposers {
 
 /** What is needed of the learner that applies the logs. */
 export interface Applying {
-  readonly replica: Pick<Replica, 'progress' | 'isInCommand'>;
-  readonly followed: Pick<FollowedLogs, 'stopOf'>;
+  readonly replica: Pick<Replica, 'progress' | 'isInCommand' | 'resultOfRequest'>;
+  readonly followed: Pick<FollowedLogs, 'stopOf' | 'requireUnstopped'>;
   readonly applier: Pick<Applier, 'post'>;
   readonly barrier: Pick<Barrier, 'linearizable'>;
   whyLate(log: string): string;
@@ -118,11 +121,16 @@ export class ReplicatedLogs {
 
   of(log: string): ReplicatedLog {
     return {
-      execute: (command, deadline, onApplied) => this.#execute(log, { command, deadline, onApplied }),
+      execute: (command, deadline, onApplied) => this.#execute(log, { command, deadline, onApplied, tag: undefined }),
       barrier: async (timeoutMs) => {
         await this.#ports.learner.barrier.linearizable(log, Infinity, timeoutMs);
       },
     };
+  }
+
+  /** As `execute` of the log, for a command with a request id. If that took effect before, the slot and the result are those of the first time. */
+  executeRequest(log: string, command: Uint8Array, tag: Uint8Array, deadline: Deadline): Promise<Result> {
+    return this.#execute(log, { command, deadline, onApplied: undefined, tag });
   }
 
   /** A command of any learner took effect. */
@@ -155,6 +163,7 @@ interface Order {
   readonly command: Uint8Array;
   readonly deadline: Deadline;
   readonly onApplied: ((result: CommandResult) => void) | undefined;
+  readonly tag: Uint8Array | undefined;
 }
 
 /** A command without an answer. */
@@ -231,7 +240,7 @@ class SessionLog {
     this.#session = this.#newSession();
   }
 
-  execute({ command, deadline, onApplied }: Order): Promise<Result> {
+  execute({ command, deadline, onApplied, tag }: Order): Promise<Result> {
     const stopped = this.#ports.learner.followed.stopOf(this.#log);
     if (stopped !== undefined) return Promise.reject(stoppedError(stopped));
     return new Promise((resolve, reject) => {
@@ -241,6 +250,7 @@ class SessionLog {
         command,
         deadline,
         onApplied,
+        tag,
         since,
         resolve,
         reject,
@@ -342,19 +352,24 @@ class SessionLog {
     const acknowledged = this.#acknowledged;
     let run: Proposals | undefined;
     let runBytes = 0;
+    const tags: Uint8Array[] = [];
+    const send = (proposals: Proposals): void =>
+      stream.send(tags.length === 0 ? proposals : { ...proposals, requests: joined(tags.splice(0)) });
     for (const pending of commands) {
-      const { sequence, command, isInDoubt: retry } = pending;
-      const isNext = run?.retry === retry && run.firstSequence + run.payloads.length === sequence;
+      const { sequence, command, isInDoubt: retry, tag } = pending;
+      const isAlike = (tags.length === 0) === (tag === undefined);
+      const isNext = isAlike && run?.retry === retry && run.firstSequence + run.payloads.length === sequence;
       if (run === undefined || !isNext || runBytes + command.length > LIMITS.batchBytesMax) {
-        if (run !== undefined) stream.send(run);
+        if (run !== undefined) send(run);
         run = { firstSequence: sequence, payloads: [], acknowledged, retry };
         runBytes = 0;
       }
       run.payloads.push(command);
+      if (tag !== undefined) tags.push(tag);
       runBytes += command.length;
       this.#move(pending, 'sent');
     }
-    if (run !== undefined) stream.send(run);
+    if (run !== undefined) send(run);
   }
 
   #move(pending: Pending, state: Pending['state']): void {
@@ -405,8 +420,10 @@ class SessionLog {
         this.#follow(link, event.leader);
         return this.#flushSoon();
       case 'chosen':
-        for (const pending of this.#sentAmong(event))
+        for (const pending of this.#sentAmong(event)) {
           this.#chosen(pending, event.firstSlot + pending.sequence - event.firstSequence);
+          this.#answerIfKept(pending);
+        }
         return this.#follow(link, event.leader);
       case 'refused':
         for (const pending of this.#sentAmong(event)) this.#refused(pending, event.error);
@@ -472,11 +489,27 @@ class SessionLog {
     if (this.#queue.length > 0) this.#flushSoon();
   }
 
+  /** A request whose slot is applied, and which still waits, has taken effect in an earlier attempt, or in a log that was copied here. */
+  #answerIfKept(pending: Pending): void {
+    const { tag, state, slot } = pending;
+    if (tag === undefined || state !== 'chosen' || slot >= this.#applied) return;
+    const { followed, replica } = this.#ports.learner;
+    this.#finish(pending);
+    try {
+      followed.requireUnstopped(this.#log);
+      pending.resolve({ slot, result: replica.resultOfRequest(this.#log, slot) });
+    } catch (error) {
+      if (!(error instanceof SynodError)) throw error;
+      pending.reject(new SynodError(error.code, error.message, 'unknown', error));
+    }
+  }
+
   #refused(pending: Pending, error: SynodError): void {
     this.#trouble = error.message;
     pending.isInDoubt ||= error.outcome === 'unknown';
     this.#move(pending, 'unsent');
-    if (isTransient(error)) return;
+    // Room for request ids comes only after minutes, and each further attempt would take a slot.
+    if (isTransient(error) && error.reason !== 'too-many-request-ids') return;
     if (!SESSION_OVER.has(error.code)) return this.#fail(pending, error);
     this.#session.isOver = true;
     if (pending.isInDoubt) return this.#fail(pending, error);
@@ -501,7 +534,8 @@ class SessionLog {
       return pending.reject(new SynodError(error.code, error.message, outcome, error));
     }
     // The end of a long message is cut off on its way, and the advice matters more than the words of a module.
-    const advice = `The command is chosen in slot ${slot} and takes effect when that slot is applied: do not send it again`;
+    const again = pending.tag === undefined ? 'do not send it again' : 'send it again only with the same request id';
+    const advice = `The command is chosen in slot ${slot} and takes effect when that slot is applied: ${again}`;
     pending.reject(new SynodError(error.code, `${shortened(error.message, 800)}. ${advice}`, 'unknown', error));
   }
 
@@ -526,6 +560,8 @@ class SessionLog {
     const now = clock.now();
     let [leftMs, wanted] = [Infinity, -1];
     for (const pending of [...this.#numbered.values(), ...this.#queue.toArray()]) {
+      this.#answerIfKept(pending);
+      if (pending.state === 'done') continue;
       const error = this.#whyOver(pending, now - pending.since);
       if (pending.state === 'chosen') wanted = Math.max(wanted, pending.slot);
       if (error === undefined) {
@@ -569,7 +605,10 @@ class SessionLog {
     if (unreachable !== undefined) return new SynodError('UNAVAILABLE', unreachable);
     if (waitedMs < timeoutMs) return undefined;
     const why = this.#trouble === '' ? '' : `; last: ${this.#trouble}`;
-    return new SynodError('DEADLINE_EXCEEDED', `the command was not chosen within ${Math.round(timeoutMs)} ms${why}`);
+    return new SynodError(
+      'DEADLINE_EXCEEDED',
+      `the command was not chosen within ${Math.round(timeoutMs)} ms${why}`,
+    ).because('not-chosen');
   }
 
   /** A proposer that is paused or partitioned breaks no stream. */
@@ -591,5 +630,5 @@ class SessionLog {
 }
 
 function stoppingError(): SynodError {
-  return new SynodError('UNAVAILABLE', 'this learner is stopping');
+  return new SynodError('UNAVAILABLE', 'this learner is stopping').because('shutting-down');
 }

@@ -99,12 +99,12 @@ const BASES = Array.from(
 /**
  * Reserves a port base for a cluster of up to 20 members per role. A socket listens on the base itself, which no member
  * uses: the reservation is visible to all processes, continues while members are down, and ends with this process.
- * Throws UNAVAILABLE if all bases are taken.
+ * Throws UNAVAILABLE if all bases are taken, or the one that is `wanted`.
  */
-export async function claimPortBase(): Promise<PortClaim> {
+export async function claimPortBase(wanted?: number): Promise<PortClaim> {
   const shape = { acceptors: CLAIMED_MEMBERS_MAX, proposers: CLAIMED_MEMBERS_MAX, learners: CLAIMED_MEMBERS_MAX };
   const first = Math.floor(Math.random() * BASES.length);
-  for (const base of [...BASES.slice(first), ...BASES.slice(0, first)]) {
+  for (const base of wanted === undefined ? [...BASES.slice(first), ...BASES.slice(0, first)] : [wanted]) {
     const guard = await listen(base);
     if (guard === undefined) continue;
     const release = (): Promise<void> => closed(guard);
@@ -114,6 +114,7 @@ export async function claimPortBase(): Promise<PortClaim> {
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return { base, ports, release };
     await release();
   }
+  if (wanted !== undefined) throw new SynodError('UNAVAILABLE', `some ports of the port base ${wanted} are in use`);
   throw new SynodError('UNAVAILABLE', 'no free ports were found from 10000 to 31900');
 }
 

@@ -3,8 +3,10 @@
  * kinds of them, leaves to the role.
  */
 import { messageOf } from '../../shared/base/errors.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry, UnknownEntry } from '../../shared/machine/entry.ts';
+import { reusedIdError } from '../../shared/machine/requests.ts';
 import type { SessionRefusal, Sessions } from '../../shared/machine/sessions.ts';
 import { BrokenLog, checkLog } from '../../shared/paxos/broken-log.ts';
 import type { Refused } from '../../shared/paxos/peers.ts';
@@ -40,11 +42,16 @@ export function createAdmission(sessions: Sessions): Admission {
         return open === undefined ? NEW : { kind: 'known', slot: open };
       }
       if (entry.kind !== 'command') return NEW;
-      const { client, session, sequence, acknowledged, payload } = entry;
-      const known = sessions.lookup(client, session, sequence, acknowledged, payload);
+      const { client, session, sequence, acknowledged, payload, request } = entry;
+      const known = sessions.lookup(client, session, sequence, acknowledged, payload, request);
       if (known.kind === 'taken') return { ...known, refused: takenOf(session, sequence, known.slot) };
-      if (known.kind === 'refused') return { kind: 'refused', refused: refusalOf(known.reason, session, sequence) };
-      return known;
+      if (known.kind === 'id-taken') return { kind: 'taken', slot: known.slot, refused: idTakenOf(known.slot) };
+      if (known.kind !== 'refused') return known;
+      const refused = refusalOf(known.reason, session, sequence);
+      if (known.reason === 'too-many-request-ids')
+        return { kind: 'refused', refused: { ...refused, chosenBelow: sessions.next } };
+      // After a change of leader, a whole window may come too early. It will be sent again, so it need not fill slots.
+      return { kind: known.reason === 'out-of-order' ? 'invalid' : 'refused', refused };
     },
     feed(slot, bytes) {
       // A table that stands above the slot has applied it already.
@@ -70,7 +77,19 @@ function takenOf(session: number, sequence: number, slot: number): Refused {
   const message =
     `sequence number ${sequence} of session ${session} was used for another value, which is in slot ${slot}. ` +
     'Two clients use one client id, as after a fork or in a copied machine; open a session under a new random id and propose there';
-  return { kind: 'refused', code: 'ALREADY_EXISTS', message, outcome: 'none', leader: undefined };
+  return {
+    kind: 'refused',
+    code: 'ALREADY_EXISTS',
+    message,
+    outcome: 'none',
+    reason: 'sequence-reused',
+    leader: undefined,
+  };
+}
+
+function idTakenOf(slot: number): Refused {
+  const { code, message, reason } = reusedIdError(slot);
+  return { kind: 'refused', code, message, outcome: 'none', reason, leader: undefined };
 }
 
 function unreadable(why: string): Verdict {
@@ -85,12 +104,17 @@ function unreadable(why: string): Verdict {
  * What a client is told. What is refused here was not proposed, so its outcome is none; that becomes unknown where the
  * proposal was sent before, which the proposer knows (R15).
  */
-export function refusalOf(reason: SessionRefusal, session: number, sequence: number): Refused {
+export function refusalOf(
+  reason: Exclude<SessionRefusal, 'request-id-reused'>,
+  session: number,
+  sequence: number,
+): Refused {
   const refused = (code: Refused['code'], message: string, outcome: Refused['outcome']): Refused => ({
     kind: 'refused',
     code,
     message,
     outcome,
+    reason,
     leader: undefined,
   });
   const number = `sequence number ${sequence} of session ${session}`;
@@ -117,6 +141,14 @@ export function refusalOf(reason: SessionRefusal, session: number, sequence: num
       return refused(
         'OUT_OF_RANGE',
         `${number} is more than 1024 above what the client acknowledged (the session's window); acknowledge answers first`,
+        'none',
+      );
+    case 'out-of-order':
+      return refused('ABORTED', `an earlier value of session ${session} has not taken effect; send that first`, 'none');
+    case 'too-many-request-ids':
+      return refused(
+        'RESOURCE_EXHAUSTED',
+        `the log has ${LIMITS.requestsMax} request ids (the limit), and each lasts at least ${LIMITS.requestIdMs / 60_000} minutes; try again later, or use a session or several logs`,
         'none',
       );
   }

@@ -68,6 +68,7 @@ export function noDecree(log: string, retry: boolean): Refused {
     code: 'FAILED_PRECONDITION',
     message: `slot 0 of log "${log}" holds no decree: the log is a sequence; a decree needs a log of its own`,
     outcome: retry ? 'unknown' : 'none',
+    reason: 'not-a-decree',
     leader: undefined,
   };
 }

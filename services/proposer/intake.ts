@@ -55,7 +55,7 @@ interface Pending extends Item {
 const LONG_MS = 30_000;
 
 /** More than an entry and its framing add to a payload. */
-const ENVELOPE_BYTES = 64;
+const ENVELOPE_BYTES = 100;
 
 export class Intake {
   readonly #ports: IntakePorts;
@@ -196,10 +196,8 @@ export class Intake {
   #stopped(log: string): Refused | undefined {
     const why = this.#ports.stoppedBecause(log);
     if (why === undefined) return undefined;
-    return refused(
-      'FAILED_PRECONDITION',
-      `log "${log}" takes no more values, because it is stopped at the learners: ${why}`,
-    );
+    const message = `log "${log}" takes no more values, because it is stopped at the learners: ${why}`;
+    return { ...refused('FAILED_PRECONDITION', message), reason: 'log-stopped' };
   }
 
   /** The machine gives the answer, so that history, trace and outcome (R15) are as for any other proposal. */

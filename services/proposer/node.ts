@@ -5,6 +5,7 @@
  * All events of one turn of the event loop are handled together, and what they cause leaves together.
  */
 import { assertNever } from '../../shared/base/assert.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
@@ -29,6 +30,7 @@ import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
 import { OwnSessions } from './own-sessions.ts';
+import { RequestAges } from './request-ages.ts';
 
 export interface ProposerNodeOptions {
   readonly self: Owner;
@@ -42,6 +44,8 @@ export interface ProposerNodeOptions {
   readonly timing: Timing;
   /** The setting `proposals.in-flight.max`. */
   readonly proposalsMax: number;
+  /** Default: that of `LIMITS`. */
+  readonly requestIdMs?: number;
 }
 
 export interface ProposerNodePorts {
@@ -82,6 +86,7 @@ export class ProposerNode {
   readonly machine: Proposer;
   readonly intake: Intake;
   readonly ownSessions: OwnSessions;
+  readonly requestAges: RequestAges;
   readonly history: History;
   readonly #ports: ProposerNodePorts;
   readonly #inbox: Inbox<ProposerEvent, ProposerEffect>;
@@ -109,7 +114,8 @@ export class ProposerNode {
     this.#ticker = new Ticker(clock, Math.min(TICK_MS, heartbeatMs), heartbeatMs, () => this.#tick());
     this.history = new History(options.history);
     this.intake = new Intake({ clock, post: this.post.bind(this), stoppedBecause, proposalsMax });
-    this.ownSessions = new OwnSessions({ intake: this.intake, clock, soon: ports.soon, newId, openMs });
+    const requestAges = (this.requestAges = new RequestAges(clock, options.requestIdMs ?? LIMITS.requestIdMs));
+    this.ownSessions = new OwnSessions({ intake: this.intake, requestAges, clock, soon: ports.soon, newId, openMs });
   }
 
   start(): void {

@@ -10,13 +10,14 @@ import { Batch } from '../../shared/base/batch.ts';
 import { SESSION_OVER } from '../../shared/base/errors.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../shared/base/limits.ts';
 import { FairQueue } from '../../shared/base/fair-queue.ts';
-import { encodeCommands, encodeEntry } from '../../shared/machine/entry.ts';
+import { encodeCommands, encodeEntry, encodeRequests } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
 import { answerAt } from '../../shared/paxos/peers.ts';
 import type { Answer } from '../../shared/paxos/peers.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { refused } from './intake.ts';
 import type { Intake, OnProgress, Origin } from './intake.ts';
+import type { RequestAges } from './request-ages.ts';
 
 /** An answer, with the id of the proposal. */
 export interface OwnAnswer {
@@ -28,6 +29,7 @@ export interface OwnAnswer {
 
 export interface OwnSessionPorts {
   readonly intake: Intake;
+  readonly requestAges: RequestAges;
   readonly clock: Clock;
   /** Runs the callback once, after all calls that are at hand. */
   readonly soon: (callback: () => void) => void;
@@ -51,6 +53,8 @@ interface Job {
   readonly done: (answer: OwnAnswer) => void;
   readonly onProgress: OnProgress | undefined;
   readonly origin: Origin | undefined;
+  /** The tag of the caller's request id. */
+  readonly tag: Uint8Array | undefined;
   tries: number;
 }
 
@@ -76,10 +80,11 @@ export class OwnSessions {
     onProgress?: OnProgress,
     protocol: 'multi' | 'fast' = 'multi',
     origin?: Origin,
+    tag?: Uint8Array,
   ): Promise<OwnAnswer> {
     const deadline = this.#ports.clock.now() + timeoutMs;
     return new Promise((done) => {
-      this.#give(log, { payload, protocol, deadline, done, onProgress, origin, tries: 0 });
+      this.#give(log, { payload, protocol, deadline, done, onProgress, origin, tag, tries: 0 });
     });
   }
 
@@ -202,15 +207,20 @@ class OwnSession {
   }
 
   #send(session: number, jobs: readonly Job[], payloads: readonly Uint8Array[]): void {
-    const { intake, clock } = this.#ports;
-    const { protocol, onProgress, origin: first } = jobs[0] as Job;
+    const { intake, clock, requestAges } = this.#ports;
+    const { protocol, onProgress, origin: first, tag } = jobs[0] as Job;
     const deadline = jobs.reduce((earliest, job) => Math.min(earliest, job.deadline), Infinity);
     const sequence = this.#next;
     this.#next += jobs.length;
-    const entries = encodeCommands({ client: this.#client, session, sequence, acknowledged: this.#floor }, payloads);
+    const place = { client: this.#client, session, sequence, acknowledged: this.#floor };
+    const tags = tag && jobs.map((job) => job.tag as Uint8Array);
+    const entries = tags
+      ? encodeRequests(place, payloads, tags, requestAges.expiredBelow(this.#log))
+      : encodeCommands(place, payloads);
     const timeoutMs = Math.max(1, deadline - clock.now());
     const origin = first && new Callers(first.source, jobs);
     intake.submit({ log: this.#log, entries, protocol, retry: false, timeoutMs, onProgress, origin }, (answer) => {
+      if (tags) requestAges.note(this.#log, answer);
       this.#onAnswer(jobs, session, sequence, answer);
     });
   }
@@ -252,7 +262,7 @@ class OwnSession {
 function mayJoin(first: Job, job: Job): boolean {
   const isClose =
     job.deadline <= first.deadline + DEADLINES_APART_MS && first.deadline <= job.deadline + DEADLINES_APART_MS;
-  return isClose && isPlain(first) && isPlain(job);
+  return isClose && (first.tag === undefined) === (job.tag === undefined) && isPlain(first) && isPlain(job);
 }
 
 function isPlain({ protocol, onProgress }: Job): boolean {

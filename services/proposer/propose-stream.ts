@@ -6,8 +6,9 @@
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { reasonToSend } from '../../shared/base/reasons.ts';
 import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
-import { encodeCommands } from '../../shared/machine/entry.ts';
+import { encodeCommands, encodeRequests } from '../../shared/machine/entry.ts';
 import { sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
 import { learnerBit } from '../../shared/paxos/messages.ts';
@@ -135,14 +136,16 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     if (hello.header.role === 'learner') this.#awaitedBy = learnerBit(hello.header.id);
     if (session !== undefined) return this.#welcome({ log, client, session }, key);
     this.#state = { kind: 'opening', held: [] };
-    new Propose(this.#node, this.#ports).open(log, client, this.#stream, timeoutMs, 'multi').then(
-      (opened) => {
-        if (this.#state.kind === 'opening') this.#welcome({ log, client, session: opened }, key);
-      },
-      (error: unknown) => {
-        this.#stream.fail(error);
-      },
-    );
+    new Propose(this.#node, this.#ports)
+      .open(log, client, this.#stream, timeoutMs, 'multi', message.hello.ordered)
+      .then(
+        (opened) => {
+          if (this.#state.kind === 'opening') this.#welcome({ log, client, session: opened }, key);
+        },
+        (error: unknown) => {
+          this.#stream.fail(error);
+        },
+      );
   }
 
   /** `key`: what the caller must send to continue the session. */
@@ -186,6 +189,7 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
         code: error.code,
         message: shortened(error.message),
         outcome,
+        reason: error.reason,
         leader: undefined,
       } as const;
       this.#send({ refused: [refusedOf(firstSequence, count, answer, this.#ports.addressOf)] });
@@ -196,22 +200,25 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
   #propose({ log, client, session }: Session, demands: readonly ProposalsDemand[], onAnswered: () => void): void {
     const { timeoutMs } = this.#ports;
     const [origin, awaitedBy] = [this.#stream, this.#awaitedBy];
-    const { intake } = this.#node;
+    const { intake, requestAges } = this.#node;
     let left = 0;
-    for (const { payloads, firstSequence, acknowledged, retry, progress } of demands)
+    for (const { payloads, firstSequence, acknowledged, retry, progress, tags } of demands)
       for (let from = 0; from < payloads.length;) {
         const sequence = firstSequence + from;
         const count = progress ? 1 : intake.together(log, payloads, from);
-        const entries = encodeCommands(
-          { client, session, sequence, acknowledged },
-          payloads.slice(from, (from += count)),
-        );
+        const [place, part] = [{ client, session, sequence, acknowledged }, payloads.slice(from, from + count)];
+        const entries =
+          tags !== undefined
+            ? encodeRequests(place, part, tags.slice(from, from + count), requestAges.expiredBelow(log))
+            : encodeCommands(place, part);
+        from += count;
         const onProgress = progress ? this.#onProgress.bind(this, sequence) : undefined;
         audit(this.#ports, log, origin);
         left++;
         intake.submit(
           { log, entries, protocol: 'multi', retry, timeoutMs, onProgress, awaitedBy, origin },
           (answer) => {
+            if (tags !== undefined) requestAges.note(log, answer);
             this.#onAnswer(sequence, count, answer);
             if (--left === 0) onAnswered();
           },
@@ -333,5 +340,6 @@ function refusedOf(
     message,
     outcome: OUTCOMES.indexOf(outcome) as ProposalsRefused['outcome'],
     leader: (leader === undefined ? undefined : addressOf(leader)) ?? '',
+    reason: reasonToSend(answer),
   };
 }

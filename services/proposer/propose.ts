@@ -58,6 +58,7 @@ export class RefusedError extends SynodError {
   readonly leader: string | undefined;
   constructor(refused: Refused, leader: string | undefined) {
     super(refused.code, refused.message, refused.outcome);
+    this.because(refused.reason);
     this.leader = leader;
   }
 }
@@ -130,7 +131,7 @@ export class Propose {
     }
     if (place === undefined) {
       const way = protocol === 'fast' ? 'fast' : 'multi';
-      const own = await ownSessions.propose(log, payload, timeoutMs, onProgress, way, origin);
+      const own = await ownSessions.propose(log, payload, timeoutMs, onProgress, way, origin, demand.tag);
       return this.#responseOf(demand, this.#chosen(own.answer), own);
     }
     return this.#responseOf(demand, this.#chosen(await ask(encodeCommands(place, [payload]))), place);
@@ -153,7 +154,7 @@ export class Propose {
   async openSession(request: OpenSessionRequest, call: Call): Promise<OpenSessionResponse> {
     const { header, log, client, protocol } = readOpenSessionRequest(request);
     checkProposing(header, this.#ports.expected, call);
-    const session = await this.open(log, client, call, timeoutOf(call), protocol);
+    const session = await this.open(log, client, call, timeoutOf(call), protocol, request.ordered);
     return { client: request.client, session, window: LIMITS.sessionWindow };
   }
 
@@ -164,8 +165,9 @@ export class Propose {
     origin: Origin,
     timeoutMs: number,
     protocol: 'multi' | 'fast',
+    isOrdered = false,
   ): Promise<number> {
-    const entries = Batch.of([encodeEntry(sessionOpening(client))]);
+    const entries = Batch.of([encodeEntry(sessionOpening(client, isOrdered))]);
     // A second attempt finds the session that the first one opened, so it need not be marked as a retry.
     return this.#chosen(await this.#node.intake.ask({ log, entries, protocol, retry: false, timeoutMs, origin })).slot;
   }

@@ -1,4 +1,8 @@
+import type { Code } from './codes.ts';
+import { GENERAL_REASONS, isSpecific } from './reasons.ts';
 import type { Reason } from './reasons.ts';
+
+export type { Code } from './codes.ts';
 
 /** What a caller can conclude about its request (R15). `none`: it had no effect and never will. `unknown`: it may have had one. */
 export type Outcome = 'none' | 'unknown';
@@ -6,28 +10,6 @@ export type Outcome = 'none' | 'unknown';
 /** The last sentence in the error of a read that found no quorum. */
 export const LOCAL_READ_ADVICE =
   '. A read that is not linearizable (--local of synodctl log and kv get) needs no quorum, but a learner serves a store or a state machine only once it has caught up with a quorum since its start';
-
-/** The error codes of Synod. The names are those of gRPC; only `wire` knows their numbers. */
-export const CODES = [
-  'INVALID_ARGUMENT',
-  'OUT_OF_RANGE',
-  'NOT_FOUND',
-  'ALREADY_EXISTS',
-  'PERMISSION_DENIED',
-  'FAILED_PRECONDITION',
-  'RESOURCE_EXHAUSTED',
-  'UNAVAILABLE',
-  'DEADLINE_EXCEEDED',
-  'UNIMPLEMENTED',
-  'ABORTED',
-  'CANCELLED',
-  'DATA_LOSS',
-  'INTERNAL',
-  'UNAUTHENTICATED',
-  'UNKNOWN',
-] as const;
-
-export type Code = (typeof CODES)[number];
 
 /**
  * Refusals that mean the proposal's session is over: it expired, or another process uses the same client id. If the outcome is none, the
@@ -45,26 +27,35 @@ export class SynodError extends Error {
   readonly code: Code;
   /** `none`: the request did not take effect. `unknown`: it may have, or still may. */
   readonly outcome: Outcome;
-  /** Why, for programs, where `code` is too coarse. An error that wraps another one has its reason. */
-  reason: Reason | undefined;
+  /** The cause, for programs. An error that wraps another one has its reason. */
+  reason: Reason;
+  /** The slot in which the command took effect, if only its result cannot be given. */
+  declare slot?: number;
 
   constructor(code: Code, message: string, outcome: Outcome = 'none', cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;
     this.outcome = outcome;
-    this.reason = cause instanceof SynodError ? cause.reason : undefined;
+    this.reason = GENERAL_REASONS[code][0];
+    if (cause instanceof SynodError) this.because(cause.reason).inSlot(cause.slot);
   }
 
   /** Sets the reason: `throw new SynodError(…).because('log-stopped')`. @internal */
   because(reason: Reason | undefined): this {
-    this.reason = reason;
+    if (isSpecific(reason)) this.reason = reason;
+    return this;
+  }
+
+  /** @internal */
+  inSlot(slot: number | undefined): this {
+    if (slot !== undefined) this.slot = slot;
     return this;
   }
 }
 
 /** Whether what was thrown is a SynodError with one of these reasons. */
 export function hasReason(error: unknown, ...reasons: readonly Reason[]): boolean {
-  return error instanceof SynodError && error.reason !== undefined && reasons.includes(error.reason);
+  return error instanceof SynodError && reasons.includes(error.reason);
 }
 
 /** The text of anything that was thrown. Never throws: a user's module may throw what has no text. */

@@ -34,6 +34,13 @@ export const LIMITS = {
   sessionWindow: 1_024,
   /** Sessions that one log keeps. Opening another one expires the session that was unused the longest, in log order. */
   sessionsMax: 10_000,
+  /** A request id lasts at least this long. Milliseconds. */
+  requestIdMs: 5 * 60_000,
+  /** Request ids that one log keeps. It refuses further ones until some have expired. */
+  requestsMax: 1_000_000,
+  requestIdBytesMax: 256,
+  /** The result of a command with a request id is kept for retries up to this size. */
+  keptResultBytesMax: 4_096,
   /** Bytes of one gRPC message between roles: a batch with the largest value, and its envelope. */
   messageBytesMax: 4 * 1024 * 1024,
 } as const;

@@ -5,6 +5,7 @@
  */
 import { types } from 'node:util';
 import { SynodError } from '../base/errors.ts';
+import { readRequestId } from '../machine/requests.ts';
 import { readClientLog, readPayload } from '../wire/codec/client.ts';
 import { logName } from '../wire/codec/fields.ts';
 import { ClientError } from './errors.ts';
@@ -113,6 +114,10 @@ export function checkArgument(what: string, given: unknown, kind: Kind): void {
 /** A log that clients may propose to. */
 export function checkLog(log: string): void {
   checkRead(log, readClientLog);
+}
+
+export function checkRequestId(id: string): void {
+  refusing(() => readRequestId(id));
 }
 
 /** A log that clients may read, including internal ones. */

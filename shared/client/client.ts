@@ -9,13 +9,15 @@
  * Every method refuses what it cannot mean, such as a slot below 0 or an option that it does not have, with a TypeError
  * at once.
  */
+import type { Interceptor } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
-import { SMALL_VALUE_BYTES } from '../base/limits.ts';
+import { LIMITS, SMALL_VALUE_BYTES } from '../base/limits.ts';
 import { newId, realClock, realRandom } from '../process/clock.ts';
 import { readBallot } from '../wire/codec/fields.ts';
 import { writeHeader } from '../wire/codec/header.ts';
 import type { Ballot as WireBallot, Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
+import type { AskResponse } from '../wire/gen/synod/v1/learner_service.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import { asOperator } from './local-clusters.ts';
@@ -44,6 +46,7 @@ import {
   checkLog,
   checkOptions,
   checkRead,
+  checkRequestId,
   oneOf,
 } from './arguments.ts';
 import type { Kinds } from './arguments.ts';
@@ -52,7 +55,9 @@ import { readEntry, readTold } from './entries.ts';
 import { ClientError, onEnd } from './errors.ts';
 import { ATTEMPT_MS } from './failures.ts';
 import { withFirstCluster } from './first-cluster.ts';
-import { LeaderSearch } from './leader-search.ts';
+import { ANY_CLIENT, LeaderSearch } from './leader-search.ts';
+import { definitionOf, methodsOf } from './machine/methods.ts';
+import type { Emitted, EventOf, Machine, MachineClient } from './machine/types.ts';
 import { defaultAddresses, isAddress } from './addresses.ts';
 import type { Addresses } from './addresses.ts';
 import { ProposeStream } from './propose-stream.ts';
@@ -63,6 +68,7 @@ import { Session, newClientKey } from './session.ts';
 import { StoreClient } from './store/client.ts';
 import { StoredConsumer } from './store/consumer.ts';
 import { electionOf, leaseOf, lockOf } from './store/holding.ts';
+import { eventSource, logSource } from './store/sources.ts';
 import { latestOf, storeOf, watchOf } from './store/store.ts';
 import type {
   Change,
@@ -70,6 +76,7 @@ import type {
   ConsumerOptions,
   Election,
   ElectionOptions,
+  EventConsumerOptions,
   KeyValue,
   Lease,
   LeaseOptions,
@@ -95,6 +102,7 @@ import type {
   ProposeOptions,
   ProposeStreamOptions,
   ReadOptions,
+  RequestOptions,
   Stream,
   SubscribeOptions,
   ProgressOptions,
@@ -115,8 +123,9 @@ const CONNECT: Kinds<ClientOptions> = {
   tls: FILES,
   waitingMax: COUNT,
 };
-const PROPOSE: Kinds<ProposeOptions> = { ...CALL, onProgress: CALLBACK, protocol: oneOf('multi', 'fast') };
-const DECIDE: Kinds<DecideOptions> = { ...PROPOSE, protocol: oneOf('basic', 'fast') };
+const REQUEST: Kinds<RequestOptions> = { ...CALL, requestId: TEXT };
+const PROPOSE: Kinds<ProposeOptions> = { ...REQUEST, onProgress: CALLBACK, protocol: oneOf('multi', 'fast') };
+const DECIDE: Kinds<DecideOptions> = { ...CALL, onProgress: CALLBACK, protocol: oneOf('basic', 'fast') };
 const STREAM: Kinds<ProposeStreamOptions> = {
   onAnswer: CALLBACK,
   onProgress: CALLBACK,
@@ -126,6 +135,13 @@ const STREAM: Kinds<ProposeStreamOptions> = {
 const ASK: Kinds<AskOptions> = { ...CALL, linearizable: FLAG };
 const READ: Kinds<ReadOptions> = { from: SLOT, to: SLOT, limit: COUNT, linearizable: FLAG, all: FLAG, ...CALL };
 const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, onWaiting: CALLBACK, signal: SIGNAL };
+const MACHINE = { must: 'the result of defineMachine', holds: (given: unknown) => 'definition' in Object(given) };
+const CONSUMER: Kinds<ConsumerOptions> = { log: TEXT, from: SLOT, signal: SIGNAL };
+const EVENT_CONSUMER: Kinds<EventConsumerOptions<unknown>> = { events: MACHINE, from: SLOT, signal: SIGNAL };
+
+const NO_SESSION = { session: 0, sequence: 0, acknowledged: 0 };
+/** The last attempt of a request needs time to arrive before its id expires. Milliseconds. */
+const REQUEST_MS_MAX = LIMITS.requestIdMs - 60_000;
 
 /**
  * Creates a client. It sends nothing before the first call. Throws INVALID_ARGUMENT for an invalid address.
@@ -167,8 +183,8 @@ export class SynodClient {
   readonly #window: Window;
   readonly #streams = new Set<ProposeStream>();
 
-  /** @internal */
-  constructor(options: ClientOptions) {
+  /** @internal All calls pass the `interceptors`. */
+  constructor(options: ClientOptions, interceptors: readonly Interceptor[] = []) {
     checkOptions('connect', options, CONNECT);
     this.#options = {
       timeoutMs: options.timeoutMs ?? 5_000,
@@ -180,8 +196,9 @@ export class SynodClient {
     this.#window = new Window(this.#options.attemptMs);
     const { proposers, learners, stores, findStores, tls } = addressesOf(options);
     const { header, towards } = withFirstCluster(clientHeader(options.cluster));
+    const passed = { interceptors: [...(towards.interceptors ?? []), ...interceptors] };
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
-      new Routes(role, addresses, realRandom.next(), realClock, { ...towards, secured: securedBy(tls, role) });
+      new Routes(role, addresses, realRandom.next(), realClock, { ...passed, secured: securedBy(tls, role) });
     this.#header = header;
     this.#proposers = routes('proposer', proposers);
     this.#leaderSearch = new LeaderSearch(this.#proposers, this.#header);
@@ -189,7 +206,7 @@ export class SynodClient {
     this.#learnerAddresses = learners;
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
-    const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice };
+    const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice, interceptors };
     this.#stores = new StoreClient(place);
     this.store = storeOf(this.#stores);
   }
@@ -216,6 +233,11 @@ export class SynodClient {
     const payload = bytesOfValue(value);
     const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_MULTI;
     const deadline = this.#deadline(options);
+    const { requestId } = options;
+    if (requestId !== undefined) {
+      const proposal = { log, payload, protocol, requestId, ...NO_SESSION, client: new Uint8Array(0), decree: false };
+      return proposed(await this.#propose(proposal, deadline, options), options);
+    }
     for (let reopened = false; ; reopened = true) {
       const session = this.#sessions.get(log) ?? new Session(newClientKey(), this.#options.waitingMax);
       this.#sessions.set(log, session);
@@ -223,7 +245,16 @@ export class SynodClient {
       const sequence = session.tryBegin() ?? (await session.begin(deadline));
       try {
         const { client, acknowledged } = session;
-        const proposal = { log, payload, protocol, client, session: id, sequence, acknowledged, decree: false };
+        const proposal = {
+          log,
+          payload,
+          protocol,
+          client,
+          session: id,
+          sequence,
+          acknowledged,
+          decree: false,
+        };
         return proposed(await this.#propose(proposal, deadline, options), options);
       } catch (error) {
         if (!(error instanceof ClientError) || !SESSION_OVER.has(error.code)) throw error;
@@ -255,7 +286,7 @@ export class SynodClient {
     // A separate id, so that the answer says whether *this* value was chosen, not another one of the same client.
     const client = Buffer.from(newId(), 'hex');
     const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_BASIC;
-    const proposal = { log, payload, protocol, client, session: 0, sequence: 0, acknowledged: 0, decree: true };
+    const proposal = { log, payload, protocol, client, ...NO_SESSION, decree: true };
     const answer = await this.#propose(proposal, this.#deadline(options), options);
     return { ...proposed(answer, options), value: answer.payload, own: answer.own };
   }
@@ -322,8 +353,8 @@ export class SynodClient {
   }
 
   /**
-   * Has a state machine execute a command, once. Resolves with the result. Rejects with a ClientError: with outcome
-   * unknown, the command may have taken effect, and is not repeated.
+   * Has a state machine execute a command, once. Resolves with the result. With a `requestId`, the call goes on at
+   * another learner if one fails. Without one it then rejects with outcome unknown: the command may have taken effect.
    *
    * @example
    * ```js
@@ -331,15 +362,16 @@ export class SynodClient {
    * console.log(Buffer.from(result).toString()); // {"done":true,"value":40}
    * ```
    */
-  async execute(machine: string, command: string | Uint8Array, options: CallOptions = {}): Promise<Executed> {
-    checkOptions('execute', options, CALL);
-    const request = { header: this.#header, machine, command: bytesOfValue(command) };
+  async execute(machine: string, command: string | Uint8Array, options: RequestOptions = {}): Promise<Executed> {
+    checkOptions('execute', options, REQUEST);
+    const { requestId } = options;
+    const request = { header: this.#header, machine, command: bytesOfValue(command), requestId };
     const send = (): Promise<Executed> =>
       this.#toLearner(
         machine,
         options,
         (attempt) => attempt.connection.unary(LearnerServiceService.execute, request, callTuning(attempt, options)),
-        'once',
+        requestId === undefined ? 'once' : 'repeatable',
       );
     const isForOperators = machine === 'retention' || machine === 'stores';
     const { slot, result } = await (isForOperators ? asOperator(this.#learnerAddresses, send) : send());
@@ -357,13 +389,48 @@ export class SynodClient {
    * ```
    */
   async ask(machine: string, question: string | Uint8Array, options: AskOptions = {}): Promise<Uint8Array> {
+    return (await this.askWithSlot(machine, question, options)).answer;
+  }
+
+  /** @internal The same, with the slot up to which the answer goes. */
+  askWithSlot(machine: string, question: string | Uint8Array, options: AskOptions): Promise<AskResponse> {
     checkOptions('ask', options, ASK);
     const { linearizable = true } = options;
     const request = { header: this.#header, machine, question: bytesOfValue(question), linearizable };
-    const { answer } = await this.#toLearner(machine, options, (attempt) =>
+    return this.#toLearner(machine, options, (attempt) =>
       attempt.connection.unary(LearnerServiceService.ask, request, callTuning(attempt, options)),
     );
-    return answer;
+  }
+
+  /**
+   * The commands and queries of a machine from `defineMachine`, as typed methods. Each command gets a request id unless
+   * you give one, and is retried, so it takes effect once. After `tx.refuse`, it rejects with the reason `refused`.
+   *
+   * @example
+   * ```js
+   * import { defineMachine } from 'synod/machine';
+   * import { startTestCluster } from 'synod/testing';
+   * import { z } from 'zod';
+   *
+   * const notes = defineMachine({
+   *   name: 'notes',
+   *   tables: { texts: z.string() },
+   *   commands: { write: { input: z.string(), apply: (tx, text) => tx.texts.set('last', text) } },
+   *   queries: { last: (tx) => tx.texts.get('last') },
+   * });
+   * await using cluster = await startTestCluster({ machines: { notes } });
+   * const machine = cluster.connect().machine(notes);
+   * await machine.write('buy tea');
+   * console.log(await machine.last()); // buy tea
+   * ```
+   */
+  machine<Definition>(machine: Machine<Definition>): MachineClient<Definition> {
+    const { name } = definitionOf(machine);
+    return methodsOf(machine, {
+      execute: async (command, options) =>
+        (await this.execute(name, command, { ...options, requestId: options.requestId ?? newId() })).result,
+      ask: (question, options) => this.ask(name, question, options),
+    });
   }
 
   /**
@@ -528,7 +595,8 @@ export class SynodClient {
    * A reader of a log whose position is stored in the key `consumers/LOG/NAME`, with LOG encoded as in a URL. Consumers
    * with different names each get all entries. Processes that share a name may get the same entry, and only one can
    * commit it. A loop ends with FAILED_PRECONDITION if the position is from another log, as after `snapshot restore`
-   * into a new cluster: put the number of the next slot into that key, or delete it.
+   * into a new cluster: put the number of the next slot into that key, or delete it. It ends with the reason
+   * `values-dropped` if the log was trimmed beyond the position, also for a new consumer: give that one `from`.
    *
    * @example
    * ```js
@@ -541,8 +609,24 @@ export class SynodClient {
    * }
    * ```
    */
-  consumer(name: string, options: ConsumerOptions): Consumer {
-    return new StoredConsumer(this.#stores, this, name, options);
+  consumer(name: string, options: ConsumerOptions): Consumer;
+  /**
+   * The same for the events that a machine emits, with the position in the key `consumers/synod.events.MACHINE/NAME`. A
+   * loop ends with the reason `values-dropped` if the machine no longer keeps the next event.
+   */
+  consumer<Definition>(name: string, options: EventConsumerOptions<Definition>): Consumer<Emitted<EventOf<Definition>>>;
+  /** @internal */
+  consumer(name: string, options: ConsumerOptions | EventConsumerOptions<unknown>): Consumer<Entry> | Consumer<object> {
+    if ('events' in Object(options)) {
+      const given = options as EventConsumerOptions<unknown>;
+      checkOptions('consumer', given, EVENT_CONSUMER);
+      const source = eventSource(this, definitionOf(given.events).name, this.#learners.closed);
+      return new StoredConsumer(this.#stores, source, name, given);
+    }
+    const given = options as ConsumerOptions;
+    checkOptions('consumer', given, CONSUMER);
+    checkRead(given.log);
+    return new StoredConsumer(this.#stores, logSource(this, given.log), name, given);
   }
 
   /**
@@ -581,7 +665,10 @@ export class SynodClient {
     await this.#stores.end();
   }
 
-  #deadline({ timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Deadline {
+  #deadline({ timeoutMs = this.#options.timeoutMs, signal, requestId }: RequestOptions): Deadline {
+    if (requestId !== undefined) checkRequestId(requestId);
+    if (requestId !== undefined && timeoutMs > REQUEST_MS_MAX)
+      return new Deadline(REQUEST_MS_MAX, 'the limit for a request id', signal);
     return new Deadline(timeoutMs, this.#options.timeoutName, signal);
   }
 
@@ -624,10 +711,15 @@ export class SynodClient {
    * Lets an attempt leave a silent proposer for the leader. Only MULTI has one. A retry stays: it may have left that
    * very leader.
    */
-  #attended<T>({ connection, retry }: Attempt, request: OpenSessionRequest, answer: Promise<T>): Promise<T> {
+  #attended<T>(
+    { connection, retry }: Attempt,
+    request: Pick<OpenSessionRequest, 'log' | 'client' | 'protocol'>,
+    answer: Promise<T>,
+  ): Promise<T> {
     const { log, client, protocol } = request;
     if (retry || protocol !== Protocol.PROTOCOL_MULTI) return answer;
-    return this.#leaderSearch.attend({ connection, log, client }, answer);
+    // The search names a session, which needs a client, but it never opens one.
+    return this.#leaderSearch.attend({ connection, log, client: client.length > 0 ? client : ANY_CLIENT }, answer);
   }
 
   #toProposer<T>(log: string, bytes: number, deadline: Deadline, once: (attempt: Attempt) => Promise<T>): Promise<T> {

@@ -5,6 +5,7 @@
  */
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { sleep } from '../base/retry.ts';
+import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
 import { realClock } from '../process/clock.ts';
 import type { Connection } from '../rpc/connection.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
@@ -26,6 +27,7 @@ export const ASK_AFTER_MS = 150;
 const PAUSES = { shortMs: 20, short: 30, longMs: WATCH_MS };
 /** A hello without a session would open one. A proposer looks at the number only when proposals follow. */
 export const ANY_SESSION = 2 ** 32;
+export const ANY_CLIENT = new Uint8Array(CLIENT_KEY_BYTES);
 
 /** What waits for a proposer. */
 export interface Waiting {

@@ -1,13 +1,14 @@
 /**
  * Proposes many values to one log over a single stream. Values written together are sent as batches, and the number of
  * proposals in flight is limited. If the stream breaks, it is opened again at another proposer, and values without an
- * answer are sent again with their sequence numbers (R12). Values are chosen in the order of writing unless some had to
- * be sent again. If the session expires, values that did not take effect in it are sent in a new one.
+ * answer are sent again with their sequence numbers (R12). The session is ordered, so values take effect in the order
+ * of writing. If the session expires, values that did not take effect in it are sent in a new one.
  */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { reasonOf } from '../base/reasons.ts';
 import { isTransient } from '../base/retry.ts';
 import { clientIdOf } from '../machine/client-id.ts';
 import { realClock } from '../process/clock.ts';
@@ -61,7 +62,7 @@ export interface StreamSetup extends ProposeStreamOptions {
 
 /**
  * Many proposals to one log, made by `proposeStream`. They are sent in batches and go on at another proposer if one
- * fails. Each takes effect once. They are chosen in the order of writing, unless some had to be sent again.
+ * fails. Each takes effect once, and in the order of writing, also across a change of leader.
  */
 export class ProposeStream {
   readonly #setup: StreamSetup;
@@ -88,6 +89,8 @@ export class ProposeStream {
   #window: number = LIMITS.sessionWindow;
   #flushing = false;
   #full = false;
+  /** While the stream waits after a refusal: the lowest number that was refused. Later values could not pass it. */
+  #resendFrom: number | undefined;
   readonly #failures: Failures;
   /** The stream was opened at another proposer because that one leads the log. */
   #hasMoved = false;
@@ -324,11 +327,14 @@ export class ProposeStream {
 
   #flush(): void {
     const progress = this.#setup.onProgress !== undefined;
-    while (this.#state.kind === 'up' && !this.#full) {
+    while (this.#state.kind === 'up' && !this.#full && this.#resendFrom === undefined) {
       // An expired session accepts nothing new. Proposals that were sent earlier may still be answered there.
       const proposals = this.#open.take(this.#expired.size > 0 ? 0 : this.#open.floor + this.#window + 1);
       if (proposals === undefined) return;
-      this.#full = !this.#state.stream.write({ hello: undefined, proposals: [{ ...proposals, progress }] });
+      this.#full = !this.#state.stream.write({
+        hello: undefined,
+        proposals: [{ ...proposals, progress }],
+      });
     }
   }
 
@@ -365,7 +371,8 @@ export class ProposeStream {
 
   #hello(): ProposeStreamHello {
     const { header, log } = this.#setup;
-    return { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client.key, session: this.#session };
+    const protocol = Protocol.PROTOCOL_MULTI;
+    return { header, log, protocol, client: this.#client.key, session: this.#session, ordered: true };
   }
 
   #onMessage(connection: Connection, stream: Wire, message: ProposeStreamResponse): void {
@@ -402,7 +409,8 @@ export class ProposeStream {
     if (isMoving) return this.#reopen(stream);
     this.#state = { kind: 'up', connection, stream };
     // Everything that was sent on an earlier stream and has no answer is sent again, marked as a retry (R12).
-    this.#open.resendAll(this.#expired);
+    this.#resendFrom = undefined;
+    this.#open.resendFrom(0, this.#expired);
   }
 
   /** Opens another session once nothing is left in the expired one. Sequence numbers continue. */
@@ -427,6 +435,7 @@ export class ProposeStream {
   #onChosen({ firstSequence, count, firstSlot, ballot: wire, leader }: ProposalsChosen): void {
     const ballot = wire === undefined ? undefined : readBallot(wire, 'ballot');
     this.#isSecond = false;
+    this.#backoff.reset();
     this.#lastFailure = '';
     this.#isLedElsewhere ||= this.#leader !== undefined && leader !== undefined && leader !== this.#leader;
     this.#leader = leader;
@@ -443,7 +452,7 @@ export class ProposeStream {
     const error = new ClientError(codeOf(code), message, outcome, {
       address,
       leader: leader === '' ? undefined : leader,
-    });
+    }).because(reasonOf(refused.reason));
     // Only proposals that did not take effect in this session may be sent in another one.
     if (SESSION_OVER.has(error.code) && error.outcome === 'none' && !this.#isSecond) {
       this.#open.eachRun(firstSequence, count, (from, length) => {
@@ -463,13 +472,18 @@ export class ProposeStream {
       this.#onBroken(error);
       return;
     }
-    this.#lastFailure = message;
-    realClock.after(this.#backoff.next(), () => {
-      this.#open.eachRun(firstSequence, count, (from, length) => {
-        for (let at = 0; at < length; at++) this.#open.resend(from + at);
+    if (error.reason !== 'out-of-order' || this.#lastFailure === '') this.#lastFailure = message;
+    this.#resendLater(firstSequence);
+  }
+
+  #resendLater(first: number): void {
+    if (this.#resendFrom === undefined)
+      realClock.after(this.#backoff.next(), () => {
+        if (this.#resendFrom !== undefined) this.#open.resendFrom(this.#resendFrom, this.#expired);
+        this.#resendFrom = undefined;
+        this.#schedule();
       });
-      this.#schedule();
-    });
+    this.#resendFrom = Math.min(first, this.#resendFrom ?? first);
   }
 
   /** Answers proposals that have no answer yet. */

@@ -64,7 +64,7 @@ export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T
     next: () => when,
     // A stopped log may go on, so it gets nearly all of the time.
     reserveMs: (attempts) =>
-      effect !== 'once' ? 0 : stoppedAtAll(failures) === undefined ? failures.reserveMs(attempts) : WAIT_MS_MAX,
+      effect !== 'none' && stoppedAtAll(failures) ? WAIT_MS_MAX : effect === 'once' ? failures.reserveMs(attempts) : 0,
     errorOf: (failure) => errorOf(call, failures, failure),
   };
   let permit: Permit | undefined;
@@ -134,8 +134,8 @@ function errorOf(call: Call, failures: Failures, { why, last: thrown, outcome, a
   const isLate = why === 'late' || (last instanceof OutOfTime && attempts > 1);
   if (!isLate) return last.withOutcome(outcome);
   // Each learner says UNAVAILABLE of a command, because another one may take it.
-  const stopped = call.effect === 'once' ? stoppedAtAll(failures) : undefined;
-  if (stopped !== undefined) return stopped.with({ code: 'FAILED_PRECONDITION', outcome: 'none' });
+  const stopped = call.effect === 'none' ? undefined : stoppedAtAll(failures);
+  if (stopped !== undefined) return stopped.with({ code: 'FAILED_PRECONDITION', outcome });
   // The cluster may have been replaced.
   const foreign = failures.saidByAll(isForeign);
   if (foreign !== undefined) return foreign.withOutcome(outcome);

@@ -104,6 +104,15 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of a write that can have a request id. */
+export interface RequestOptions extends CallOptions {
+  /**
+   * Up to 256 bytes, such as a UUID. For at least five minutes, calls with this id take effect once and get the same
+   * answer, from any client. The same id with another value is refused. The call is retried for at most four minutes.
+   */
+  readonly requestId?: string | undefined;
+}
+
 /** The options of `decide`. */
 export interface DecideOptions extends ProgressOptions {
   /** `fast` saves one round trip if no other client decides at the same time. Default `basic`. */
@@ -141,7 +150,7 @@ export interface ProgressOptions extends CallOptions {
 }
 
 /** The options of `propose`. */
-export interface ProposeOptions extends ProgressOptions {
+export interface ProposeOptions extends ProgressOptions, RequestOptions {
   /**
    * `fast`: send the value directly to the acceptors, without a leader, if the log is open for that. Default `multi`.
    */

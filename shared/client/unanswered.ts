@@ -71,15 +71,11 @@ export class Unanswered {
     return all.filter((each) => this.valueOf(each) !== undefined && !except.has(each));
   }
 
-  /** This one is sent again, if it was sent in this session. */
-  resend(sequence: number): void {
-    if (sequence <= this.#sent) this.#again.add(sequence);
-  }
-
-  /** On a new stream, all that is in flight is sent again. */
-  resendAll(except: ReadonlySet<number>): void {
+  /** All that is in flight from this number on is sent again, in order. */
+  resendFrom(first: number, except: ReadonlySet<number>): void {
+    const again = this.inFlight(except).filter((sequence) => sequence >= first || this.#again.has(sequence));
     this.#again.clear();
-    for (const sequence of this.inFlight(except)) this.#again.add(sequence);
+    for (const sequence of again) this.#again.add(sequence);
   }
 
   /** In a new session, nothing was sent yet. */

@@ -10,6 +10,7 @@ import type { Loaded } from '../process/config/load.ts';
 import type { RolePorts, RunningRole } from './host.ts';
 import { tuneEngine } from '../process/engine.ts';
 import { EXIT, exitProcess, leaveReason, Lifecycle } from '../process/lifecycle.ts';
+import { isLoopback } from '../rpc/loopback.ts';
 import { createLogger } from '../process/telemetry/logger.ts';
 import { queueDirectWrites, standardError, standardOutput } from '../process/telemetry/output.ts';
 
@@ -95,8 +96,10 @@ export function configure<S extends z.ZodObject>(schema: S, name: string, summar
 const DESCRIPTORS = new URL('../../synod.binpb', import.meta.url);
 
 /** What a role's ports need to serve gRPC reflection, where its configuration asks for that. */
-export function reflection(config: { readonly reflection: boolean }): { readonly reflectionFile?: string } {
-  return config.reflection ? { reflectionFile: fileURLToPath(DESCRIPTORS) } : {};
+export function reflection(config: Pick<ConfiguredRole['config'], 'reflection' | 'listen'>): {
+  readonly reflectionFile?: string;
+} {
+  return (config.reflection ?? isLoopback(config.listen.host)) ? { reflectionFile: fileURLToPath(DESCRIPTORS) } : {};
 }
 
 /** What a later start may not meet again. */

@@ -1,5 +1,6 @@
 /** State machines that users bring along, from a JavaScript module. */
-import { realpathSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { readFileSync, realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import { SynodError, messageOf } from '../base/errors.ts';
@@ -11,22 +12,37 @@ const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const VERSION_MAX = 2 ** 31;
 const METHODS = ['check', 'apply', 'read'] as const;
 
-/**
- * Synod's own state machines, and those that the module exports as `machines`, by name. Rejects with INVALID_ARGUMENT if the module cannot
- * be loaded or has something else there.
- */
-export async function loadMachines(file: string | undefined): Promise<ReadonlyMap<string, StateMachine>> {
-  if (file === undefined) return MACHINES;
-  const refuse = (why: string): SynodError =>
-    new SynodError('INVALID_ARGUMENT', `--machines ${file} ${why}: see docs/use/state-machines.md`);
+export interface LoadedMachines {
+  /** Synod's own state machines and the user's, by name. */
+  readonly machines: ReadonlyMap<string, StateMachine>;
+  /** The SHA-256 of the module's file in hex digits, or empty if there is no file. */
+  readonly moduleHash: string;
+}
+
+/** Loads what a module exports as `machines`. Rejects with INVALID_ARGUMENT if it cannot be loaded, or has something else there. */
+export async function loadMachines(file: string | undefined): Promise<LoadedMachines> {
+  if (file === undefined) return { machines: MACHINES, moduleHash: '' };
+  const source = `--machines ${file}`;
   let exported: unknown;
+  let moduleHash: string;
   try {
     const path = realpathSync(file);
     MODULES.add(path);
+    moduleHash = hash('sha256', readFileSync(path));
     ({ machines: exported } = (await import(pathToFileURL(path).href)) as { machines?: unknown });
   } catch (error) {
-    throw refuse(`cannot be loaded: ${messageOf(error)}`);
+    throw refusal(source, `cannot be loaded: ${messageOf(error)}`);
   }
+  return { machines: withOwnMachines(exported, source), moduleHash };
+}
+
+function refusal(source: string, why: string): SynodError {
+  return new SynodError('INVALID_ARGUMENT', `${source} ${why}: see docs/use/state-machines.md`);
+}
+
+/** Adds a user's machines to Synod's. Throws INVALID_ARGUMENT, with the name of their `source`, for one that cannot work. */
+export function withOwnMachines(exported: unknown, source: string): ReadonlyMap<string, StateMachine> {
+  const refuse = (why: string): SynodError => refusal(source, why);
   if (typeof exported !== 'object' || exported === null) throw refuse('exports no object `machines`');
   const machines = new Map(MACHINES);
   for (const [name, machine] of Object.entries(exported as Record<string, unknown>)) {
@@ -35,7 +51,10 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     if (machines.has(name)) throw refuse(`has a machine "${name}", and Synod has one of that name`);
     const missing = METHODS.find((method) => typeof (machine as Partial<StateMachine> | null)?.[method] !== 'function');
     if (missing !== undefined) throw refuse(`has a machine "${name}" without a method ${missing}`);
-    const { version = 1 } = machine as StateMachine;
+    const { version = 1, definition } = machine as StateMachine & { definition?: { name?: unknown } };
+    // A typed client calls the machine by the name in its definition.
+    if (typeof definition?.name === 'string' && definition.name !== name)
+      throw refuse(`has the machine ${JSON.stringify(definition.name)} under the name "${name}"`);
     if (!Number.isSafeInteger(version) || version < 1 || version > VERSION_MAX)
       throw refuse(
         `has a machine "${name}" whose version is ${inspect(version)}, not a whole number from 1 to ${VERSION_MAX}`,

@@ -121,7 +121,9 @@ export const commonSettings = {
   }),
   'stop.grace': duration({ describe: 'how long a graceful stop may take', default: '5s', max: 600_000 }),
   faults: yesNo({ describe: 'allow synodctl fault to inject faults, for tests', default: 'false' }),
-  reflection: yesNo({ describe: 'serve gRPC reflection', default: 'false' }),
+  reflection: optional(
+    yesNo({ describe: 'serve gRPC reflection; if unset, only where `listen` is a loopback address' }),
+  ),
 };
 
 /** Where the others are. */

@@ -4,7 +4,9 @@
  */
 import { assertNever } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
+import { briefBytes } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
+import { TAG_BYTES } from './requests.ts';
 import { ByteReader, putHex, putVarint, skipField, toHex, varintSize } from './bytes.ts';
 
 /** Fills a slot and has no effect. */
@@ -24,6 +26,8 @@ export interface OpenSession {
   readonly beginsFingerprint?: true;
   /** From this slot on, checkpoints come by bytes as well as by slots. It is a kind of its own too, and implies `beginsFingerprint`. */
   readonly beginsByteCheckpoints?: true;
+  /** The commands of the session take effect only in the order of their numbers. This kind implies the other two. */
+  readonly isOrdered?: true;
 }
 
 /** A proposal in a session. It takes effect once, however often it is chosen (R12). */
@@ -36,10 +40,19 @@ export interface Command {
   /** The client has the answers to all numbers up to this one. Always below `sequence`, because that answer is still awaited. */
   readonly acknowledged: number;
   readonly payload: Uint8Array;
+  /** If the caller gave a request id, the command takes effect once for that id, in whichever session it comes. */
+  readonly request?: Request;
+}
+
+/** See `requests.ts`. */
+export interface Request {
+  readonly tag: Uint8Array;
+  /** The request ids in all slots below this one have expired. */
+  readonly forgetBelow: number;
 }
 
 /** Where a command stands in its session. */
-type Place = Omit<Command, 'kind' | 'payload'>;
+type Place = Omit<Command, 'kind' | 'payload' | 'request'>;
 
 /** The value of a decree, which needs no session. */
 export interface Decree {
@@ -57,7 +70,16 @@ export interface UnknownEntry {
   readonly number: number;
 }
 
-const KIND = { noOp: 1, openSession: 2, command: 3, decree: 4, openMachineSession: 5, openSessionV3: 6 } as const;
+const KIND = {
+  noOp: 1,
+  openSession: 2,
+  command: 3,
+  decree: 4,
+  openMachineSession: 5,
+  openSessionV3: 6,
+  openOrderedSession: 7,
+  request: 8,
+} as const;
 const CLIENT_BYTES = 16;
 const NO_OP: NoOp = { kind: 'no-op' };
 const NOTHING = new Uint8Array(0);
@@ -71,10 +93,10 @@ export function encodeEntry(entry: Entry): Uint8Array {
     case 'open-session': {
       const earlier = entry.beginsFingerprint === true ? KIND.openMachineSession : KIND.openSession;
       const kind = entry.beginsByteCheckpoints === true ? KIND.openSessionV3 : earlier;
-      return encode(kind, { ...NO_PLACE, client: entry.client }, NOTHING);
+      return encode(entry.isOrdered ? KIND.openOrderedSession : kind, { ...NO_PLACE, client: entry.client }, NOTHING);
     }
     case 'command':
-      return encode(KIND.command, entry, entry.payload);
+      return entry.request ? encodeRequest(entry, entry.request) : encode(KIND.command, entry, entry.payload);
     case 'decree':
       return encode(KIND.decree, { ...NO_PLACE, client: entry.client }, entry.payload);
     default:
@@ -97,6 +119,28 @@ export function encodeCommands(place: Place, payloads: readonly Uint8Array[]): B
     at = put(bytes, at, KIND.command, place, i, payload);
   }
   return Batch.from(bytes, payloads.length);
+}
+
+/** The same for commands that each have the tag of a request. */
+export function encodeRequests(
+  place: Place,
+  payloads: readonly Uint8Array[],
+  tags: readonly Uint8Array[],
+  forgetBelow: number,
+): Batch {
+  return Batch.of(
+    payloads.map((payload, at) =>
+      encodeRequest({ ...place, sequence: place.sequence + at, payload }, { tag: tags[at] as Uint8Array, forgetBelow }),
+    ),
+  );
+}
+
+function encodeRequest(command: Omit<Command, 'kind'>, { tag, forgetBelow }: Request): Uint8Array {
+  const bytes = briefBytes(sizeOf(command, 0, command.payload) + 2 + TAG_BYTES + fieldSize(forgetBelow));
+  const at = putField(bytes, put(bytes, 0, KIND.request, command, 0, command.payload), 0x3a, TAG_BYTES);
+  bytes.set(tag, at);
+  putField(bytes, at + TAG_BYTES, 0x40, forgetBelow);
+  return bytes;
 }
 
 function encode(kind: number, place: Place, payload: Uint8Array): Uint8Array {
@@ -151,6 +195,8 @@ export function decodeEntry(bytes: Uint8Array): Entry | UnknownEntry {
   let sequence = 0;
   let acknowledged = 0;
   let payload: Uint8Array = NOTHING;
+  let requestTag: Uint8Array = NOTHING;
+  let forgetBelow = 0;
   while (!reader.ended) {
     const tag = reader.varint();
     if (tag === 0x08) kind = reader.varint();
@@ -159,19 +205,27 @@ export function decodeEntry(bytes: Uint8Array): Entry | UnknownEntry {
     else if (tag === 0x20) sequence = reader.varint();
     else if (tag === 0x28) acknowledged = reader.varint();
     else if (tag === 0x32) payload = reader.raw(reader.varint());
+    else if (tag === 0x3a && kind === KIND.request) requestTag = reader.raw(reader.varint());
+    else if (tag === 0x40 && kind === KIND.request) forgetBelow = reader.varint();
     else skipField(reader, tag);
   }
   if (kind === KIND.noOp) return NO_OP;
   if (ID_KINDS[kind] === undefined) return { kind: 'unknown', number: kind };
-  if (kind === KIND.command) checkNumbers(reader, sequence, acknowledged);
+  if (ID_KINDS[kind] === 'command') checkNumbers(reader, sequence, acknowledged);
   if (clientBytes !== CLIENT_BYTES)
     throw reader.fault(`has a client id of ${clientBytes} bytes instead of ${String(CLIENT_BYTES)}`);
   const client = clientOf(bytes, clientAt);
   if (kind === KIND.command) return { kind: 'command', client, session, sequence, acknowledged, payload };
+  if (kind === KIND.request) {
+    if (requestTag.length !== TAG_BYTES) throw reader.fault(`has a request tag of ${requestTag.length} bytes`);
+    const request = { tag: requestTag, forgetBelow };
+    return { kind: 'command', client, session, sequence, acknowledged, payload, request };
+  }
   if (kind === KIND.decree) return { kind: 'decree', client, payload };
   if (kind === KIND.openSession) return { kind: 'open-session', client };
   const opening = { kind: 'open-session', client, beginsFingerprint: true } as const;
-  return kind === KIND.openMachineSession ? opening : { ...opening, beginsByteCheckpoints: true };
+  if (kind === KIND.openMachineSession) return opening;
+  return { ...opening, beginsByteCheckpoints: true, ...(kind === KIND.openOrderedSession && { isOrdered: true }) };
 }
 
 /** `encodeEntry` puts the kind and the id of an entry into its first bytes. */
@@ -202,7 +256,17 @@ export function readEntryId(head: Uint8Array): EntryId {
   return id.client.length === 2 * CLIENT_BYTES ? { ...id, kind } : { ...id, kind: 'unknown', client: '' };
 }
 
-const ID_KINDS = [undefined, undefined, 'open-session', 'command', 'decree', 'open-session', 'open-session'] as const;
+const ID_KINDS = [
+  undefined,
+  undefined,
+  'open-session',
+  'command',
+  'decree',
+  'open-session',
+  'open-session',
+  'open-session',
+  'command',
+] as const;
 
 /** Neighbours in a log mostly have one client, and a session table looks up a string that it has seen much faster. */
 const lastClient = { bytes: new Uint8Array(CLIENT_BYTES), hex: '0'.repeat(2 * CLIENT_BYTES) };

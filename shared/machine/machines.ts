@@ -21,8 +21,9 @@ export function machineLog(name: string): string {
 }
 
 /** The entry that opens a session. No command comes without one, so it also brings each log to the present rules for digests. */
-export function sessionOpening(client: string): OpenSession {
-  return { kind: 'open-session', client, beginsFingerprint: true, beginsByteCheckpoints: true };
+export function sessionOpening(client: string, isOrdered = false): OpenSession {
+  const opening = { kind: 'open-session', client, beginsFingerprint: true, beginsByteCheckpoints: true } as const;
+  return isOrdered ? { ...opening, isOrdered } : opening;
 }
 
 /** Its commands say how much of each log is kept, and which logs are ended. */

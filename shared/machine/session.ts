@@ -28,6 +28,8 @@ export class Session {
   used: number;
   /** The client has the answers to all numbers up to this one. */
   floor = 0;
+  /** A number takes effect only after all lower ones have, or are acknowledged. So its window has no gaps. */
+  isOrdered = false;
   /** Neighbours in the order of use. The table's list maintains them. */
   older: Session | undefined = undefined;
   newer: Session | undefined = undefined;
@@ -99,7 +101,7 @@ export class Session {
       a = mix(a, code, A);
       b = mix(b, code, B);
     }
-    for (const n of [this.number, this.used, this.floor]) {
+    for (const n of [this.number, this.used, this.floor, ...(this.isOrdered ? [1] : [])]) {
       a = mix(a, n, A);
       b = mix(b, n, B);
     }

@@ -9,13 +9,17 @@
  * W is `LIMITS.sessionWindow`. A command that takes effect raises the floor to what it acknowledges, and is judged by the
  * window as it is then. A refused entry changes nothing, not even the order of use.
  *
+ * An ordered session also refuses a number while a lower one above the floor has not taken effect. A command with a request id is
+ * judged by that id as well (`requests.ts`).
+ *
  * Beside each slot lies a short sum of the value. It is no part of the state: it decides nothing here, learners do not compare it, and
  * tables saved by older versions lack it. It only lets an answer tell a retry from another value under the same number.
  */
 import { InvariantError, assert, assertNever } from '../base/assert.ts';
 import { LIMITS } from '../base/limits.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
-import type { Command, Entry, UnknownEntry } from './entry.ts';
+import type { Command, Entry, OpenSession, Request, UnknownEntry } from './entry.ts';
+import { Requests } from './requests.ts';
 import { Session } from './session.ts';
 import { NO_SUM, SUM_BYTES, sumOf } from './sum.ts';
 
@@ -23,8 +27,18 @@ import { NO_SUM, SUM_BYTES, sumOf } from './sum.ts';
  * Why an entry of a session has no effect. `session-unknown`: the session was never opened in this log, so the number never took effect.
  * `session-expired`: it was opened and has expired, so it is no longer known whether the number took effect (outcome unknown).
  * `below-window`: the client acknowledged the number; it may have taken effect. `above-window`: too far ahead; it did not take effect.
+ * The other three say nothing of other sendings of the number.
  */
-export type SessionRefusal = 'session-unknown' | 'session-expired' | 'below-window' | 'above-window';
+export const SESSION_REFUSALS = [
+  'session-unknown',
+  'session-expired',
+  'below-window',
+  'above-window',
+  'out-of-order',
+  'request-id-reused',
+  'too-many-request-ids',
+] as const;
+export type SessionRefusal = (typeof SESSION_REFUSALS)[number];
 
 /** What an entry did when it was applied. `duplicate` names the slot where the number took effect. */
 export type Applied =
@@ -42,17 +56,21 @@ export type Known =
   | { readonly kind: 'known'; readonly slot: number }
   /** The number took effect in this slot, with another value: this value did not take effect, and never will under this number. */
   | { readonly kind: 'taken'; readonly slot: number }
-  | { readonly kind: 'refused'; readonly reason: SessionRefusal };
+  /** The same holds for its request id. */
+  | { readonly kind: 'id-taken'; readonly slot: number }
+  | { readonly kind: 'refused'; readonly reason: Exclude<SessionRefusal, 'request-id-reused'> };
 
 export interface SessionLimits {
   /** How far above the floor a session may use numbers. Default `LIMITS.sessionWindow`. */
   readonly window: number;
   /** Sessions of one log. Default `LIMITS.sessionsMax`. */
   readonly sessionsMax: number;
+  /** Request ids of one log. Default `LIMITS.requestsMax`. */
+  readonly requestsMax?: number;
 }
 
 /** The format of an exported table. */
-const VERSION = 3;
+const VERSION = 4;
 /** Sessions that an export writes between two pauses. */
 const PAUSE_SESSIONS = 16;
 /** Bytes that are read between two pauses. */
@@ -61,15 +79,8 @@ const NO_OP: Applied = { kind: 'no-op' };
 const DECREE: Applied = { kind: 'decree' };
 const APPLIED: Applied = { kind: 'applied' };
 const NEW: Known = { kind: 'new' };
-interface RefusedEntry {
-  readonly kind: 'refused';
-  readonly reason: SessionRefusal;
-}
-const REFUSED: Readonly<Record<SessionRefusal, RefusedEntry>> = {
-  'session-unknown': { kind: 'refused', reason: 'session-unknown' },
-  'session-expired': { kind: 'refused', reason: 'session-expired' },
-  'below-window': { kind: 'refused', reason: 'below-window' },
-  'above-window': { kind: 'refused', reason: 'above-window' },
+const REFUSED = Object.fromEntries(SESSION_REFUSALS.map((reason) => [reason, { kind: 'refused', reason }])) as {
+  readonly [Reason in SessionRefusal]: { readonly kind: 'refused'; readonly reason: Reason };
 };
 
 export class Sessions {
@@ -77,6 +88,8 @@ export class Sessions {
   notesSums = true;
   /** Called with the client and the number of a session that expires. Default: does nothing. */
   onExpired: (client: string, number: number) => void = () => undefined;
+  /** Only `apply`, and the load of a table, may change them. */
+  readonly requests = new Requests();
 
   readonly #limits: SessionLimits;
   #next = 0;
@@ -110,7 +123,7 @@ export class Sessions {
 
   /** Approximate memory of the table in bytes. */
   get bytes(): number {
-    return 500 + this.#bytes;
+    return 500 + this.#bytes + this.requests.bytes;
   }
 
   /** The greatest number of an expired session, −1 if none has expired. Part of the state. */
@@ -133,7 +146,7 @@ export class Sessions {
         return DECREE;
       case 'open-session':
         this.#next++;
-        return this.#openSession(slot, entry.client);
+        return this.#openSession(slot, entry);
       case 'command':
         this.#next++;
         return this.#command(slot, entry);
@@ -150,13 +163,21 @@ export class Sessions {
    * What the table says about a proposal: the same rules as `apply`, but nothing is applied. `acknowledged` is what the proposal would
    * acknowledge; default 0. The result can be `taken` only if `value` is given.
    */
-  lookup(client: string, session: number, sequence: number, acknowledged = 0, value?: Uint8Array): Known {
+  lookup(
+    client: string,
+    session: number,
+    sequence: number,
+    acknowledged = 0,
+    value?: Uint8Array,
+    request?: Request,
+  ): Known {
     const found = this.#find(client, session);
     if (found === undefined) return REFUSED[this.#missing(session)];
     const slot = found.slotOf(sequence);
     if (slot >= 0) return { kind: isOther(found.sumOf(sequence), value) ? 'taken' : 'known', slot };
     const refusal = this.#outside(found, sequence, acknowledged);
-    return refusal === undefined ? NEW : REFUSED[refusal];
+    if (refusal !== undefined) return REFUSED[refusal];
+    return request === undefined ? NEW : this.#lookupRequest(request);
   }
 
   /** The number of the client's open session, undefined if it has none. */
@@ -182,7 +203,8 @@ export class Sessions {
       this.#addMarks(s.mark0, s.mark1);
     }
     this.#marked = this.#next;
-    const out = new DataView(new ArrayBuffer(28));
+    const out = new DataView(new ArrayBuffer(this.requests.size === 0 ? 28 : 32));
+    if (this.requests.size > 0) out.setUint32(28, this.requests.sum);
     out.setUint32(0, this.#mark0);
     out.setUint32(4, this.#mark1);
     out.setUint32(8, this.#open.size);
@@ -203,6 +225,7 @@ export class Sessions {
       .varint(this.size);
     const rows: Uint8Array[] = [head.done()];
     const sums: Uint8Array[] = [];
+    const requests = this.requests.export();
     const unwritten = new Map<Session, number>();
     for (let s = this.#oldest; s !== undefined; s = s.newer) unwritten.set(s, unwritten.size);
     const write = (session: Session): void => {
@@ -211,6 +234,7 @@ export class Sessions {
       unwritten.delete(session);
       const to = new ByteWriter();
       session.write(to);
+      to.varint(Number(session.isOrdered));
       const { length } = to.done();
       session.writeSums(to);
       rows[1 + at] = to.done().subarray(0, length);
@@ -225,7 +249,7 @@ export class Sessions {
     } finally {
       this.#exports.delete(write);
     }
-    return yield* joinedInSteps([...rows, ...sums]);
+    return yield* joinedInSteps([...rows, ...sums, requests]);
   }
 
   /** Reads the output of `export`. Throws INVALID_ARGUMENT if the bytes are damaged or of another version. */
@@ -258,6 +282,7 @@ export class Sessions {
     let numbers = 0;
     while (rows.length < count) {
       const row = Session.read(from, limits.window);
+      row.isOrdered = from.varint() === 1;
       numbers += row.size;
       if (numbers > next) throw from.fault(`has ${numbers} numbers that took effect in only ${next} slots`);
       rows.push(row);
@@ -267,8 +292,9 @@ export class Sessions {
       row.readSums(from);
       yield* pause();
     }
-    if (!from.ended) throw from.fault(`goes on after its last session, at byte ${from.at}`);
-    return Sessions.#of(next, expired, rows, limits);
+    const table = Sessions.#of(next, expired, rows, limits);
+    yield* table.requests.import(from.rest());
+    return table;
   }
 
   /** One session as bytes, undefined if the client has no open session. */
@@ -280,6 +306,7 @@ export class Sessions {
     // Padding, which stored rows have.
     to.raw(new Uint8Array(SUM_BYTES * session.size));
     session.writeSums(to);
+    if (session.isOrdered) to.varint(1);
     return to.done().slice();
   }
 
@@ -298,6 +325,7 @@ export class Sessions {
       // Rows of 0.1.0 end here.
       if (!from.ended) from.raw(SUM_BYTES * session.size);
       if (!from.ended) session.readSums(from);
+      session.isOrdered = !from.ended;
       if (sessions.push(session) > limits.sessionsMax)
         throw from.fault(`is one more than the ${limits.sessionsMax} that a log can have`);
       bytes += row.length;
@@ -326,7 +354,7 @@ export class Sessions {
     return table;
   }
 
-  #openSession(slot: number, client: string): Applied {
+  #openSession(slot: number, { client, isOrdered }: OpenSession): Applied {
     const open = this.#open.get(client);
     if (open !== undefined) {
       // Opening is idempotent while the session is open: a retry gets the number of the first opening.
@@ -335,6 +363,7 @@ export class Sessions {
     }
     if (this.#open.size >= this.#limits.sessionsMax) this.#expireOldest();
     const session = new Session(client, slot, slot);
+    session.isOrdered = isOrdered === true;
     this.#open.set(client, session);
     this.#append(session);
     this.#bytes += session.bytes;
@@ -342,7 +371,7 @@ export class Sessions {
   }
 
   #command(slot: number, command: Command): Applied {
-    const { sequence, acknowledged } = command;
+    const { sequence, acknowledged, request } = command;
     const session = this.#find(command.client, command.session);
     if (session === undefined) return REFUSED[this.#missing(command.session)];
     const first = session.slotOf(sequence);
@@ -352,12 +381,31 @@ export class Sessions {
     }
     const refusal = this.#outside(session, sequence, acknowledged);
     if (refusal !== undefined) return REFUSED[refusal];
+    const repeated = request && this.#applyRequest(slot, request);
+    if (repeated !== undefined) return repeated;
     this.#use(session, slot);
     this.#bytes -= session.bytes;
     session.raise(floorAfter(session, sequence, acknowledged));
     session.record(sequence, slot, this.notesSums ? sumOf(command.payload) : NO_SUM);
     this.#bytes += session.bytes;
     return APPLIED;
+  }
+
+  #lookupRequest({ tag, forgetBelow }: Request): Known {
+    const earlier = this.requests.find(tag);
+    if (earlier !== undefined) return { kind: earlier.isSameValue ? 'known' : 'id-taken', slot: earlier.slot };
+    const isFull = this.requests.sizeFrom(forgetBelow) >= (this.#limits.requestsMax ?? LIMITS.requestsMax);
+    return isFull ? REFUSED['too-many-request-ids'] : NEW;
+  }
+
+  /** Records a new id. Returns the outcome only if the command must have no effect. */
+  #applyRequest(slot: number, request: Request): Applied | undefined {
+    const known = this.#lookupRequest(request);
+    if (known.kind === 'known') return { kind: 'duplicate', slot: known.slot };
+    if (known.kind !== 'new') return known.kind === 'refused' ? known : REFUSED['request-id-reused'];
+    this.requests.forget(request.forgetBelow);
+    this.requests.add(request.tag, slot);
+    return undefined;
   }
 
   /** The session with this client and this number. A later session of the same client does not match. */
@@ -367,14 +415,19 @@ export class Sessions {
   }
 
   /** A session number above every expired one was never opened. Below, it is no longer known. */
-  #missing(number: number): SessionRefusal {
+  #missing(number: number): 'session-expired' | 'session-unknown' {
     return number <= this.#expired ? 'session-expired' : 'session-unknown';
   }
 
-  #outside(session: Session, sequence: number, acknowledged: number): SessionRefusal | undefined {
+  #outside(
+    session: Session,
+    sequence: number,
+    acknowledged: number,
+  ): 'below-window' | 'above-window' | 'out-of-order' | undefined {
     if (sequence <= session.floor) return 'below-window';
-    if (sequence > LIMITS.sequenceMax || sequence > floorAfter(session, sequence, acknowledged) + this.#limits.window)
-      return 'above-window';
+    const floor = floorAfter(session, sequence, acknowledged);
+    if (sequence > LIMITS.sequenceMax || sequence > floor + this.#limits.window) return 'above-window';
+    if (session.isOrdered && sequence > Math.max(floor, session.floor + session.size) + 1) return 'out-of-order';
     return undefined;
   }
 

@@ -1,6 +1,7 @@
 /** Messages between proposers, and the answers to proposals. */
 import type { Batch } from '../base/batch.ts';
 import type { Code, Outcome } from '../base/errors.ts';
+import type { Reason } from '../base/reasons.ts';
 import type { Ballot } from './ballot.ts';
 
 /** Logs that one `led-change` adds, and that it removes. */
@@ -162,6 +163,10 @@ export interface Refused extends Uneven {
   readonly code: Code;
   readonly message: string;
   readonly outcome: Outcome;
+  /** Default: the general reason of the code. */
+  readonly reason?: Reason | undefined;
+  /** If the log has no room for a request id: all slots below this one are chosen. */
+  readonly chosenBelow?: number | undefined;
   /** The proposer to try instead, if known. */
   readonly leader: number | undefined;
 }

@@ -9,6 +9,7 @@ import type { KeySpan } from './keys.ts';
 import { SESSIONS_DAMAGED } from './loaded-log.ts';
 import type { Progress } from './progress.ts';
 import { decodeRecord } from './record.ts';
+import { requestRows, REQUESTS_DAMAGED } from './request-rows.ts';
 import { DAMAGED } from './rows.ts';
 import type { CheckedRow, Rows, RowView } from './rows.ts';
 import { divideStoreRows } from './store-rows.ts';
@@ -39,6 +40,7 @@ export class LogSnapshot {
     ];
     if (withState && sum.version === STORE_SUM) spans.push(...divideStoreRows(this.#view, this.progress).finished);
     else if (withState) spans.push(keys.ofLog(KINDS.machine, number));
+    if (this.progress.requests > 0) spans.push(requestRows(this.progress));
     for (const [from, below] of spans.filter(([, end]) => compareBytes(start, end) < 0))
       for (const row of this.#view.range(compareBytes(start, from) > 0 ? start : from, below)) {
         const [kind] = row.key;
@@ -64,6 +66,7 @@ export class Contents {
   /** The slot after the last batch. */
   #next: number | undefined;
   #sessions = 0;
+  #requests = 0;
   #hasCheckpoint: boolean;
   #lastKey: Uint8Array | undefined;
 
@@ -82,6 +85,7 @@ export class Contents {
       throw new Damage(name, `has rows (${nameOfKind(kind)}) twice, or out of order`);
     this.#lastKey = key;
     if (kind === KINDS.session) this.#sessions++;
+    else if (kind === KINDS.request) this.#requests++;
     else if (kind === KINDS.checkpoint) this.#hasCheckpoint ||= compareBytes(key, this.#lastCheckpoint) === 0;
     else if (kind === KINDS.store && sum.version === STORE_SUM) this.#sum.countChecksum(checksum, 1);
     else if (kind === KINDS.machine && sum.version !== STORE_SUM) this.#sum.count(key, PREFIX_BYTES, value, 1);
@@ -101,6 +105,7 @@ export class Contents {
       throw new Damage(name, `lacks entries between slots ${this.#next ?? first} and ${next}`, undefined, next);
     if (!this.#hasCheckpoint) throw new Damage(name, 'lacks a digest');
     if (this.#sessions !== (sessions ?? this.#sessions)) throw new Damage(name, SESSIONS_DAMAGED);
+    if (this.#requests !== this.#log.requests) throw new Damage(name, REQUESTS_DAMAGED);
     if (withState && !sum.equals(this.#sum)) throw new Damage(name, ROWS_DIFFER);
   }
 }

@@ -87,7 +87,7 @@ export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped)
 
 /** The error for a caller that asks for a log that was ended. */
 export function endedError(log: string): SynodError {
-  return new SynodError('NOT_FOUND', `log "${log}" ${ENDED}`);
+  return new SynodError('NOT_FOUND', `log "${log}" ${ENDED}`).because('log-ended');
 }
 
 export const ENDED = 'was ended: its values are gone, and no log can have its name again';
@@ -97,7 +97,7 @@ export function droppedError(log: string, from: number, first: number): SynodErr
   return new SynodError(
     'OUT_OF_RANGE',
     `log "${log}" begins at slot ${first} here; slot ${from} was asked for, and the slots below ${first} are gone`,
-  );
+  ).because('values-dropped');
 }
 
 /** Whether a new reason for a stop replaces the earlier one: it concerns a lower slot, or it is damage, which may have caused the other. */

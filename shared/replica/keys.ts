@@ -11,6 +11,7 @@
  *   leftover    log                    nothing of this number is needed any more, and its rows are being removed
  *   roster      0, 1 or 2              the disks of the acceptors; the newest configuration; the newest list of members
  *   store       log, key               a row of the log's store (`shared/kv/rows.ts`)
+ *   request     log, slot              a request id, and the result of its command (`request-rows.ts`)
  */
 import { briefBytes, INLINE_BYTES_MAX, numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import { decodeText } from '../base/text.ts';
@@ -27,6 +28,7 @@ export const KINDS = {
   leftover: 7,
   roster: 8,
   store: 9,
+  request: 10,
 } as const;
 
 /** The kinds of rows that make up the contents of a log. */
@@ -36,6 +38,7 @@ export const CONTENT_KINDS: readonly number[] = [
   KINDS.checkpoint,
   KINDS.machine,
   KINDS.store,
+  KINDS.request,
 ];
 
 /** The kind and the number of the log come before the rest of a key. */
@@ -54,6 +57,7 @@ export const keys = {
     const key = numberedKey(KINDS.checkpoint, log, (slot - offset) / blockSlots);
     return offset === 0 ? key : Uint8Array.of(...key, offset >> 8, offset & 255);
   },
+  request: (log: number, slot: number): Uint8Array => numberedKey(KINDS.request, log, slot),
   acceptor: (id: number): Uint8Array => numberedKey(KINDS.acceptor, 0, id),
   leftover: (log: number): Uint8Array => newKey(KINDS.leftover, log, 0),
   roster: (): Uint8Array => newKey(KINDS.roster, 0, 0),
@@ -73,7 +77,7 @@ export function logInKey(key: Uint8Array): number {
   return uint32At(key, 1);
 }
 
-/** The slot of a batch, the block of a checkpoint, or the id of an acceptor. */
+/** The slot of a batch or a request, the block of a checkpoint, or the id of an acceptor. */
 export function numberInKey(key: Uint8Array): number {
   return numberAt(key, PREFIX_BYTES);
 }

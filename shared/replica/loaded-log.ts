@@ -18,6 +18,7 @@ import { keys, KINDS } from './keys.ts';
 import type { Progress } from './progress.ts';
 import { outcomeCode, usualOutcome } from './record.ts';
 import type { StoredBatch } from './record.ts';
+import { loadRequests } from './request-rows.ts';
 import type { Rows } from './rows.ts';
 
 export interface LoadOptions {
@@ -63,6 +64,7 @@ export class LoadedLog {
     yield* rows.scan(...keys.ofLog(KINDS.session, number), ({ value }) => sessionRows.push(copyOf(value)));
     const sessions = yield* Sessions.fromRowsInSteps(saved, log.expired, sessionRows, limits);
     if (sessions.size !== (log.sessions ??= sessions.size)) throw new Damage(name, SESSIONS_DAMAGED);
+    yield* loadRequests(rows, log, sessions.requests);
     const loaded = new LoadedLog(sessions, new DigestChain(newHash, digest), log);
     for (let slot = Math.min(saved, checkpoint); slot < next;) {
       slot = loaded.#replayFrom(rows, log, slot);
@@ -84,6 +86,7 @@ export class LoadedLog {
     this.#expired.clear();
     this.unsavedBytes = 0;
     [log.saved, log.expired, log.sessions] = [sessions.next, sessions.expired, sessions.size];
+    [log.requestsFrom, log.requests] = [sessions.requests.firstSlot, sessions.requests.size];
   }
 
   /** Replays one step's worth of batches, and returns the slot after them. */

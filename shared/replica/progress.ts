@@ -20,6 +20,9 @@ export interface Progress {
   /** The greatest number of an expired session, and the number of session rows. A row of format 1 lacks the latter. */
   expired: number;
   sessions: number | undefined;
+  /** The rows of request ids count from this slot on, and there are this many of them. */
+  requestsFrom: number;
+  requests: number;
   /** The slot of the last checkpoint. A load hashes the later entries again. */
   checkpoint: number;
   /** Whether checkpoints come by bytes as well as by slots. */
@@ -33,7 +36,7 @@ export interface Progress {
 }
 
 export function newProgress(name: string, number: number): Progress {
-  const sessions = { saved: 0, expired: -1, sessions: 0 };
+  const sessions = { saved: 0, expired: -1, sessions: 0, requestsFrom: 0, requests: 0 };
   const state = { checkpoint: 0, hasByteCheckpoints: false, sum: new RowSum(1), indexBytes: 0, source: 0 };
   return { name, number, first: 0, next: 0, bytes: 0, ...sessions, ...state };
 }
@@ -47,6 +50,7 @@ export function encodeProgress(progress: Progress): Uint8Array {
   if (sessions === undefined) return to.done();
   for (const number of [sessions, sum.version, checkpoint, Number(hasByteCheckpoints), indexBytes, source])
     to.varint(number);
+  if (progress.requests > 0) to.varint(progress.requestsFrom).varint(progress.requests);
   return to.done();
 }
 
@@ -61,9 +65,10 @@ export function decodeProgress(number: number, row: Uint8Array, blockSlots: numb
     // 0.1.0 knew no state machines, and counted their commands as applied without running them.
     if (later.length === 0 && next > 0 && name.startsWith(MACHINE_LOG_PREFIX)) return undefined;
     const [first = 0, high, low, bytes = NaN, sessions, version = 1, checkpoint = next - (next % blockSlots)] = later;
-    const [byBytes, indexBytes = 0, source = 0] = later.slice(7);
+    const [byBytes, indexBytes = 0, source = 0, requestsFrom = 0, requests = 0] = later.slice(7);
     const state = { checkpoint, hasByteCheckpoints: byBytes === 1, sum: new RowSum(version as SumVersion, high, low) };
-    return { name, number, first, next, bytes, saved, expired, sessions, ...state, indexBytes, source };
+    const table = { saved, expired, sessions, requestsFrom, requests };
+    return { name, number, first, next, bytes, ...table, ...state, indexBytes, source };
   } catch {
     return undefined;
   }

@@ -6,6 +6,7 @@ import { assert } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { Entry, UnknownEntry } from '../machine/entry.ts';
+import { SESSION_REFUSALS } from '../machine/sessions.ts';
 import type { Applied, SessionRefusal } from '../machine/sessions.ts';
 import type { Ballot } from '../paxos/ballot.ts';
 import { CLASSIC, FAST } from '../paxos/ballot.ts';
@@ -21,13 +22,11 @@ const CODES = {
   'session-expired': 6,
   'below-window': 7,
   'above-window': 8,
+  'out-of-order': 9,
+  'request-id-reused': 10,
+  'too-many-request-ids': 11,
 } as const;
-const REFUSALS = new Map<number, SessionRefusal>([
-  [CODES['session-unknown'], 'session-unknown'],
-  [CODES['session-expired'], 'session-expired'],
-  [CODES['below-window'], 'below-window'],
-  [CODES['above-window'], 'above-window'],
-]);
+const REFUSALS = new Map<number, SessionRefusal>(SESSION_REFUSALS.map((reason) => [CODES[reason], reason]));
 
 export interface StoredBatch {
   readonly first: number;

@@ -13,6 +13,7 @@ import type { Steps } from '../kv/steps.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import { endedKey, tombstoneIn } from '../machine/retention.ts';
 import type { Retention } from '../machine/retention.ts';
+import type { EarlierRequest } from '../machine/requests.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
@@ -30,6 +31,7 @@ import { keys, KINDS, PREFIX_BYTES } from './keys.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
 import { LogNumbers } from './log-numbers.ts';
 import { newProgress } from './progress.ts';
+import { readResult } from './request-rows.ts';
 import { Rows } from './rows.ts';
 import { Saver } from './saver.ts';
 import { SessionCache } from './session-cache.ts';
@@ -351,6 +353,18 @@ export class Replica {
     });
   }
 
+  /** Where a request took effect, as far as the log is applied here. Call `load` first. Errors as `ask`. */
+  findRequest(name: string, tag: Uint8Array): EarlierRequest | undefined {
+    return this.#logs.has(name)
+      ? this.#readRows(name, (log) => log.requireLoaded().sessions.requests.find(tag))
+      : undefined;
+  }
+
+  /** The result of the request that took effect in this slot. Errors as `ask`, and FAILED_PRECONDITION if it is not kept. */
+  resultOfRequest(name: string, slot: number): Uint8Array {
+    return this.#readRows(name, ({ progress }) => readResult(this.#rows, progress, slot));
+  }
+
   /** Lends the rows of a log's state machine to `read`. Errors as `ask`. */
   view<T>(name: string, read: (rows: ReadableRows) => T): T {
     return this.#readRows(name, ({ progress }) => viewMachine(this.#rows, progress, read));
@@ -594,7 +608,8 @@ export class Replica {
   #add(log: StoredLog): StoredLog {
     this.#logs.set(log.progress.name, log);
     if (log.hasRows) this.#withRows.add(log);
-    if (log.progress.first > 0 || log.store !== undefined) this.#context.untidy.add(log);
+    if (log.progress.first > 0 || log.progress.requestsFrom > 0 || log.store !== undefined)
+      this.#context.untidy.add(log);
     return log;
   }
 

@@ -22,6 +22,7 @@ import { framedSize, LoadedLog } from './loaded-log.ts';
 import type { LoadOptions } from './loaded-log.ts';
 import type { Progress } from './progress.ts';
 import { encodeRecordHead, isUnusual, outcomeCode } from './record.ts';
+import { writeRequest } from './request-rows.ts';
 import type { Rows } from './rows.ts';
 import type { Saver } from './saver.ts';
 import type { SessionCache } from './session-cache.ts';
@@ -204,6 +205,8 @@ export class StoredLog {
         this.isInCommand = false;
         const applied = loaded.sessions.apply(slot, entry);
         if (isUnusual(slot, applied)) exceptions.set(slot - log.next, applied);
+        else if (entry.kind === 'command' && entry.request)
+          writeRequest(rows, log, slot, entry.request.tag, step?.value ?? undefined);
         loaded.chain.add(batch.bytes, at, (at += framedSize(bytes)), outcomeCode(applied));
         this.#checkpointIfDue(loaded, ++slot);
         if (entry.kind === 'command' && step?.value !== undefined)
@@ -219,7 +222,9 @@ export class StoredLog {
     if (this.#isOver()) return;
     loaded.chain.hashPending();
     loaded.unsavedBytes += batch.bytes.length;
+    const { requestsFrom } = log;
     if (log.next - log.saved >= saveSlots || loaded.unsavedBytes >= STEP_BYTES) loaded.saveSessions(rows, log);
+    if (log.requestsFrom > requestsFrom) this.#context.untidy.add(this);
     cache.touch(this, loaded.sessions.bytes);
   }
 
@@ -236,8 +241,8 @@ export class StoredLog {
       if (runner !== undefined && entry.beginsFingerprint === true && log.sum.version === 1) return this.#renewSum();
     }
     if (runner === undefined || entry.kind !== 'command') return undefined;
-    if (sessions.lookup(entry.client, entry.session, entry.sequence, entry.acknowledged).kind !== 'new')
-      return undefined;
+    const { client, session, sequence, acknowledged, request } = entry;
+    if (sessions.lookup(client, session, sequence, acknowledged, undefined, request).kind !== 'new') return undefined;
     return mustPause ? afterPause<CommandResult | undefined>(runner.apply(entry.payload)) : runner.apply(entry.payload);
   }
 
@@ -299,12 +304,14 @@ export class StoredLog {
   /** Removes up to `rowsMax` rows that nobody needs any more, and returns how many. */
   tidy(rowsMax: number): number {
     const { rows, saver, checkpoints } = this.#context;
-    const { number, first, checkpoint, sum } = this.progress;
+    const { number, first, checkpoint, sum, requestsFrom } = this.progress;
     let removed = removeOldBatches(rows, this.progress, 0, Infinity, rowsMax);
     if (removed > 0) saver.touch(this);
     const oldest = Math.max(0, Math.min(first, checkpoint - CHECKPOINTS_KEPT_SLOTS));
     const [from, below] = [0, oldest].map((slot) => keys.checkpoint(number, slot, checkpoints.slots));
     removed += rows.remove([from as Uint8Array, below as Uint8Array], rowsMax - removed);
+    if (requestsFrom > 0)
+      removed += rows.remove([keys.request(number, 0), keys.request(number, requestsFrom)], rowsMax - removed);
     // A store that was converted leaves the rows of its old layout behind.
     return sum.version === STORE_SUM
       ? removed + rows.remove(keys.ofLog(KINDS.machine, number), rowsMax - removed)
@@ -323,8 +330,8 @@ export class StoredLog {
   }
 
   /** The first reason counts, unless a later one `supersedes` it. All slots below `slot` can still be read. */
-  stop(reason: string, isDamaged = false, slot = this.progress.next): Stopped {
-    const stopped = { log: this.progress.name, slot, reason, isDamaged };
+  stop(reason: string, isDamaged = false, slot = this.progress.next, stack?: string): Stopped {
+    const stopped = { log: this.progress.name, slot, reason, isDamaged, ...(stack !== undefined && { stack }) };
     if (this.stopped === undefined || supersedes(stopped, this.stopped)) this.stopped = stopped;
     this.#free();
     this.#context.emit({ kind: 'stopped', stopped: this.stopped });
@@ -378,7 +385,9 @@ export class StoredLog {
     const what = shortened(`slot ${slot} of log "${this.progress.name}" cannot be applied: ${messageOf(error)}`, 800);
     const bug =
       'This is a bug in Synod, in a member that sent the value, or in the state machine if the log has one of yours';
-    this.stop(error instanceof TooLarge ? what : `${what}. ${bug}: keep the learner's log file for the bug report`);
+    if (error instanceof TooLarge) return void this.stop(what);
+    const stack = this.machine && framesOf(error);
+    this.stop(`${what}. ${bug}: keep the learner's log file for the bug report`, false, this.progress.next, stack);
   }
 }
 
@@ -395,6 +404,16 @@ function readEntry(log: string, slot: number, bytes: Uint8Array): Entry {
     why = `${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/run/alerts.md#synodlogstopped`;
   }
   throw new UnknownEntry(`slot ${slot} of log "${log}" holds ${why}`);
+}
+
+/** The stack of an error without its message, which may quote the whole command. A module may throw anything. */
+function framesOf(error: unknown): string | undefined {
+  try {
+    const frames = (error as Error).stack?.match(/^ +at .*$/gm)?.join('\n');
+    return frames && shortened(frames, 4_096);
+  } catch {
+    return undefined;
+  }
 }
 
 function* afterPause<T>(steps: Generator<void, T>): Generator<void, T> {

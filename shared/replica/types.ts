@@ -47,6 +47,8 @@ export interface Stopped {
   readonly slot: number;
   /** The cause, and what to do, for people. */
   readonly reason: string;
+  /** Where its state machine has thrown, for the learner's log. */
+  readonly stack?: string;
   /** The data of the log is damaged here: it can be replaced by a copy from another learner. */
   readonly isDamaged?: boolean;
   /** This learner has as many logs as it may, and nothing of this one. */

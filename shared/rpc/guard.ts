@@ -219,7 +219,7 @@ export class Guard {
   #admit(call: GuardedCall, { counts }: AnyMethod): boolean {
     counts.started++;
     try {
-      if (this.#isDraining) throw new SynodError('UNAVAILABLE', 'this server is stopping');
+      if (this.#isDraining) throw new SynodError('UNAVAILABLE', 'this server is stopping').because('shutting-down');
       call.caller = this.#options.admit?.(call);
       return true;
     } catch (error) {
@@ -436,7 +436,7 @@ export function callStatusOf({ code, details, trailers }: Status): CallStatus {
 }
 
 function stopping(): SynodError {
-  return new SynodError('UNAVAILABLE', 'this server is stopping', 'unknown');
+  return new SynodError('UNAVAILABLE', 'this server is stopping', 'unknown').because('shutting-down');
 }
 
 export function throwLater(error: unknown): void {

@@ -1,45 +1,79 @@
-/** gRPC's reflection service. */
+/** gRPC's reflection service. Its libraries take as much memory as the rest of a role, so the first call loads them. */
 import { EventEmitter } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { isShortage } from '../base/disk.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
-import type { BidiHandler } from '../wire/calls.ts';
+import type { BidiHandler, Stream } from '../wire/calls.ts';
 import { withShortRequests } from './methods.ts';
 import type { ServedService } from './methods.ts';
 
-/** `file` has a FileDescriptorSet. Throws FAILED_PRECONDITION if it cannot be read, RESOURCE_EXHAUSTED if only not now. */
-export async function reflectionServices(file: string): Promise<ServedService[]> {
-  // Loaded only here: they take as much memory as the rest of a role.
-  const { loadFileDescriptorSetFromBuffer } = await import('@grpc/proto-loader');
-  const { ReflectionService } = await import('@grpc/reflection');
-  const services: ServedService[] = [];
-  new ReflectionService(loadFileDescriptorSetFromBuffer(descriptorsIn(file))).addToServer({
-    addService: (definition, handlers) => {
-      const adapted = Object.entries(handlers).map(([name, each]) => [name, adapt(each as never)] as const);
-      services.push({ definition: withShortRequests(definition), handlers: Object.fromEntries(adapted) });
-    },
-  });
-  return services;
+const PATHS = ['v1', 'v1alpha'].map((version) => `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`);
+
+interface LibraryMethod extends MethodDefinition<unknown, unknown> {
+  readonly handle: (duplex: EventEmitter) => void;
 }
 
-/** The library's handlers expect a stream of Node. */
-function adapt(handler: (duplex: EventEmitter) => void): BidiHandler<unknown, unknown> {
-  return (stream) => {
-    const duplex = Object.assign(new EventEmitter(), {
-      write: (answer: unknown) => stream.send(answer) || stream.pause(),
-      end: () => stream.end(),
-    });
-    stream.onDrain = () => stream.resume();
-    handler(duplex);
-    return { onMessage: (request) => void duplex.emit('data', request), onEnd: () => void duplex.emit('end') };
+/** `file` has a FileDescriptorSet. Only the services in `names` are listed. */
+export function reflectionServices(file: string, names: readonly string[]): ServedService[] {
+  let library: Promise<ReadonlyMap<string, LibraryMethod>> | undefined;
+  const load = (): Promise<ReadonlyMap<string, LibraryMethod>> =>
+    (library ??= loadLibrary(file, names).catch((error: unknown) => {
+      library = undefined;
+      throw error;
+    }));
+  const same = (bytes: Buffer): Buffer => bytes;
+  const codecs = {
+    requestSerialize: same,
+    requestDeserialize: (bytes: Buffer) => Buffer.from(bytes),
+    responseSerialize: same,
+    responseDeserialize: same,
   };
+  return PATHS.map((path) => {
+    const info: BidiHandler<Buffer, Buffer> = (stream) => {
+      const opened = load().then((methods) => open(methods.get(path) as LibraryMethod, stream));
+      const pass = (request?: Buffer): Promise<void> =>
+        opened.then((write) => write(request)).catch((error: unknown) => stream.fail(error));
+      opened.catch((error: unknown) => stream.fail(error));
+      return { onMessage: pass, onEnd: () => void pass() };
+    };
+    const definition = { info: { path, requestStream: true, responseStream: true, ...codecs } };
+    return { definition: withShortRequests(definition), handlers: { info } };
+  });
 }
 
-function descriptorsIn(file: string): Buffer {
-  try {
-    return readFileSync(file);
-  } catch (error) {
+async function loadLibrary(file: string, names: readonly string[]): Promise<ReadonlyMap<string, LibraryMethod>> {
+  const descriptors = await readFile(file).catch((error: unknown) => {
     const code = isShortage(error) ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION';
     throw new SynodError(code, `reflection: the descriptor file cannot be read: ${messageOf(error)}`);
+  });
+  const { loadFileDescriptorSetFromBuffer } = await import('@grpc/proto-loader');
+  const { ReflectionService } = await import('@grpc/reflection');
+  const methods = new Map<string, LibraryMethod>();
+  new ReflectionService(loadFileDescriptorSetFromBuffer(descriptors), { services: [...names] }).addToServer({
+    addService: (definition, handlers) => {
+      for (const [name, method] of Object.entries(definition))
+        methods.set(method.path, { ...method, handle: handlers[name] as never });
+    },
+  });
+  return methods;
+}
+
+/** The library's handlers expect a stream of Node. The result takes each request, and then undefined for the end. */
+function open(method: LibraryMethod, stream: Stream<Buffer>): (request: Buffer | undefined) => void {
+  const duplex = Object.assign(new EventEmitter(), {
+    write: (answer: unknown) => stream.send(method.responseSerialize(answer)) || stream.pause(),
+    end: () => stream.end(),
+  });
+  stream.onDrain = () => stream.resume();
+  method.handle(duplex);
+  return (request) => void (request === undefined ? duplex.emit('end') : duplex.emit('data', decode(method, request)));
+}
+
+function decode({ requestDeserialize }: LibraryMethod, request: Buffer): unknown {
+  try {
+    return requestDeserialize(request);
+  } catch (error) {
+    throw new SynodError('INVALID_ARGUMENT', `reflection: the request cannot be read: ${messageOf(error)}`);
   }
 }

@@ -3,7 +3,8 @@ import type { TlsOptions } from 'node:tls';
 import type { Route } from './server/call.ts';
 import { GrpcServer } from './server/server.ts';
 import type { GrpcServerOptions } from './server/server.ts';
-import { OUTCOME_TRAILER, statusOf } from '../wire/status.ts';
+import { isForMembers } from '../wire/rights.ts';
+import { statusOf, transportTrailers } from '../wire/status.ts';
 import { bindError } from './bind-error.ts';
 import { connectionsMaxOf } from './descriptors.ts';
 import { callStatusOf, Guard, throwLater } from './guard.ts';
@@ -100,7 +101,10 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const basics = { log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
   const guard = new Guard({ ...basics, ...options, streamAgeMsMax: ageMsMax });
   const health = new Health();
-  const reflection = options.reflectionFile === undefined ? [] : await reflectionServices(options.reflectionFile);
+  const reflection =
+    options.reflectionFile === undefined
+      ? []
+      : reflectionServices(options.reflectionFile, listedServices(options, health.service));
   // gRPC's own services are open to everybody, also while the server stops.
   const open = routesOf(new Guard(basics), [health.service, ...reflection]);
   for (const [path, route] of [...routesOf(guard, options.services), ...open]) routes.set(path, around(path, route));
@@ -166,7 +170,7 @@ function serverOf(options: ServeOptions, ageMsMax: number, parts: GrpcServerOpti
       idleMsMax: options.facing === 'clients' ? IDLE_MS_MAX : Infinity,
     },
     overloaded: callStatusOf(toStatus(overloaded)),
-    refusalFields: [[OUTCOME_TRAILER, 'none']],
+    errorFields: transportTrailers,
     onRefused: (peer, why, refusal) => {
       // Lines are limited by their message, and a flood of one kind must not hide the others.
       log.warn(
@@ -195,4 +199,11 @@ async function bind(server: GrpcServer, address: string, setting: string): Promi
   } catch (error) {
     throw bindError(error, address, setting);
   }
+}
+
+/** The names of the services that somebody may call at this port. With TLS, members have a port of their own. */
+function listedServices({ services, members }: ServeOptions, health: ServedService): string[] {
+  const paths = [...services, health].flatMap(({ definition }) => Object.values(definition).map(({ path }) => path));
+  const served = paths.filter((path) => members !== undefined || !isForMembers(path));
+  return [...new Set(served.map((path) => path.slice(1, path.lastIndexOf('/'))))];
 }

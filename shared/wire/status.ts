@@ -5,12 +5,14 @@
 import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { InvariantError } from '../base/assert.ts';
-import { reasonOf } from '../base/reasons.ts';
+import { reasonOf, reasonToSend } from '../base/reasons.ts';
 
 /** `none` or `unknown`. */
 export const OUTCOME_TRAILER = 'synod-outcome';
-/** A `Reason`, if the error has one. */
+/** A `Reason`. */
 export const REASON_TRAILER = 'synod-reason';
+/** The slot in which a command took effect whose result cannot be given. */
+const SLOT_TRAILER = 'synod-slot';
 /** host:port of the proposer to try instead. */
 export const LEADER_TRAILER = 'synod-leader';
 /** The id of a proposer's or learner's cluster: in the headers of its streams, and of answers to calls that have this header too. */
@@ -71,8 +73,9 @@ export function statusOf(error: unknown, leader?: string): Status {
     : error instanceof InvariantError
       ? 'a broken invariant stopped this process'
       : 'internal error';
-  const trailers: Record<string, string> = { [OUTCOME_TRAILER]: outcome };
-  if (known && error.reason !== undefined) trailers[REASON_TRAILER] = error.reason;
+  const reason = reasonToSend(known ? error : { code: 'INTERNAL' });
+  const trailers: Record<string, string> = { [OUTCOME_TRAILER]: outcome, [REASON_TRAILER]: reason };
+  if (known && error.slot !== undefined) trailers[SLOT_TRAILER] = String(error.slot);
   if (leader !== undefined) trailers[LEADER_TRAILER] = leader;
   return {
     code: NUMBERS[known ? error.code : 'INTERNAL'],
@@ -80,6 +83,12 @@ export function statusOf(error: unknown, leader?: string): Status {
     details: shortened(details),
     trailers,
   };
+}
+
+/** The trailers of a status that the server's transport makes. A call that no handler has seen had no effect. */
+export function transportTrailers(code: number, isHandled: boolean): [name: string, value: string][] {
+  const reason: [string, string] = [REASON_TRAILER, reasonToSend({ code: codeOf(code) })];
+  return isHandled ? [reason] : [[OUTCOME_TRAILER, 'none'], reason];
 }
 
 /** A status as a client receives it; `get` reads one trailer. */
@@ -97,10 +106,11 @@ export function errorOf(status: ReceivedStatus): { error: SynodError; leader: st
   const code = codeOf(status.code);
   const said = status.get(OUTCOME_TRAILER);
   const outcome: Outcome = said === 'none' || (said === undefined && code === 'UNIMPLEMENTED') ? 'none' : 'unknown';
+  const slot = status.get(SLOT_TRAILER);
   return {
-    error: new SynodError(code, shortened(messageOf(status.details)), outcome).because(
-      reasonOf(status.get(REASON_TRAILER)),
-    ),
+    error: new SynodError(code, shortened(messageOf(status.details)), outcome)
+      .because(reasonOf(status.get(REASON_TRAILER)))
+      .inSlot(slot === undefined ? undefined : Number(slot)),
     leader: status.get(LEADER_TRAILER),
   };
 }

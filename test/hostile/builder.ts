@@ -191,12 +191,15 @@ export class Builder {
     // A caller without a session of its own proposes in one of the proposer.
     if (type === 'synod.v1.ProposeRequest' && this.#prng.chance(0.7))
       leaveOut(/^(client|session|sequence|acknowledged|retry)$/);
+    if (/^synod\.v1\.(Propose|Execute)Request$/.test(type) && this.#prng.chance(0.7)) leaveOut(/^requestId$/);
+    if (type === 'synod.v1.Proposals' && this.#prng.chance(0.9)) leaveOut(/^requests$/);
     if (type === 'synod.v1.ProposeRequest' && numberOf('decree') === 1) set('protocol', number(3));
     if (type === 'synod.v1.ProposeStreamHello' && this.#prng.chance(0.9)) leaveOut(/^session$/);
     if (type === 'synod.v1.ProposeStreamHello' || type === 'synod.v1.OpenSessionRequest') set('protocol', number(2));
     if (type === 'synod.v1.PlanRequest')
       for (const name of [/^replace$/, /^add$/, /^remove$/]) if (this.#prng.chance(0.7)) leaveOut(name);
-    if (type === 'synod.v1.ChangeMembersRequest' && this.#prng.chance(0.5)) leaveOut(/^(add|remove)$/);
+    if (type === 'synod.v1.ChangeMembersRequest' && this.#prng.chance(0.5)) leaveOut(/^(add|remove|place)$/);
+    if (type === 'synod.v1.MemberList' && this.#prng.chance(0.5)) leaveOut(/^placements$/);
     if (type === 'synod.v1.BallotRequest')
       leaveOut(this.#prng.pick([/^members$/, /^successor$/, /^(successor|members)$/]));
     if (type === 'synod.v1.ExchangeRequest' && this.#prng.chance(0.7)) {
@@ -247,6 +250,8 @@ export class Builder {
     if (name === 'machine') return this.#prng.pick(['counters', 'retention']);
     if (name === 'after') return '';
     if (name === 'zone' || name === 'leaderZone') return this.#prng.pick(['', 'a', 'b']);
+    if (name === 'group' || name === 'groups') return 'default';
+    if (type === 'synod.v1.Placement') return 'synod.machine.store.1';
     if (name === 'quorum') return this.#prng.pick(QUORUMS);
     if (name === 'address') return this.#prng.pick(this.#known.members).address;
     return this.#prng.pick(this.#logs);

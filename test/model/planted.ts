@@ -149,8 +149,8 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a command that is chosen twice is executed twice',
     world: 'counters',
-    find: "entry.acknowledged).kind !== 'new')",
-    replace: "entry.acknowledged).kind === 'refused')",
+    find: "undefined, request).kind !== 'new')",
+    replace: "undefined, request).kind === 'refused')",
   },
   {
     name: 'a closed acceptor still votes',

@@ -7,6 +7,7 @@ import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
 import type { ProposeRequest, ProposeResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { MemoryCall } from '../support/calls.ts';
 import { hex, type World } from './node.ts';
+import { ORDERED_LOG } from './requests/plan.ts';
 import { LEARNER_HEADER } from './proposer.ts';
 import type { SimProposer } from './proposer.ts';
 
@@ -155,7 +156,7 @@ export class SimClient {
   #open(log: string, state: SessionState): void {
     state.isOpening = true;
     this.#host.onSession(state.client);
-    const entry = encodeEntry(sessionOpening(state.client));
+    const entry = encodeEntry(sessionOpening(state.client, log === ORDERED_LOG));
     this.#run(log, entry, this.#protocol, state.client, -1, 0, (slot) => {
       state.isOpening = false;
       state.session = slot;
@@ -282,8 +283,10 @@ export class SimClient {
     }
     const isCommand = !operation.isDecree && operation.session >= 0;
     if (this.#isTwin && isCommand && this.#onTwin(operation, answer)) return;
+    if (answer.reason === 'out-of-order') this.#world.count('a value came too early');
     if (answer.outcome === 'unknown') operation.maySucceed = true;
-    else if (isCommand && operation.sends === 1 && this.#prng.chance(0.3)) {
+    // In an ordered session, later values would wait for one that was given up, because they do not acknowledge it.
+    else if (isCommand && operation.log !== ORDERED_LOG && operation.sends === 1 && this.#prng.chance(0.3)) {
       // R15: it had no effect and never will. The client believes that, and gives it up.
       this.#world.count('refused with outcome none');
       // The oracle goes by ids, and a twin may have sent another value under this one.
@@ -342,8 +345,10 @@ async function call(to: SimProposer, operation: Operation, retry: boolean, timeo
   const protocol = PROTOCOLS.indexOf(operation.protocol) as ProposeRequest['protocol'];
   const header = operation.log.startsWith(MACHINE_LOG_PREFIX) ? LEARNER_HEADER : undefined;
   const request = { header, log: operation.log, client: Buffer.from(operation.client, 'hex'), protocol };
-  if (entry.kind !== 'command' && entry.kind !== 'decree')
-    return { slot: (await to.calls.openSession(request, origin)).session, payload: Buffer.alloc(0), own: true };
+  if (entry.kind !== 'command' && entry.kind !== 'decree') {
+    const { session } = await to.calls.openSession({ ...request, ordered: operation.log === ORDERED_LOG }, origin);
+    return { slot: session, payload: Buffer.alloc(0), own: true };
+  }
   const { session = 0, sequence = 0, acknowledged = 0 } = entry.kind === 'command' ? entry : {};
   const { payload } = entry;
   return to.calls.propose(

@@ -137,6 +137,11 @@ export const IN_CHANGES: readonly string[] = [
 /** What only a longer run can be expected to meet. */
 export const SELDOM: readonly string[] = [
   'no-op',
+  'a value came too early',
+  'a request is answered again',
+  'a request id has expired',
+  'request: request-id-reused',
+  'request: too-many-request-ids',
   'store: read within a command',
   'a value chosen twice, one effect on the state machine',
   'yesterday’s disk that nobody remembers',

@@ -81,6 +81,9 @@ export class Faults {
     switch (part.kind) {
       case 'propose':
         return this.#clients[part.client]?.propose(part.log, part.payload);
+      case 'request':
+        // `RequestClient` sends these.
+        return;
       case 'decree':
         return this.#clients[part.client]?.decree(part.log, part.payload);
       case 'fast-propose':

@@ -22,5 +22,8 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'the last write is kept without being written again (R6)': 18,
   'a read joins a question that was on its way before it came': 22,
   'a session that expired is opened again under its client id': 21,
+  'a learner that loads a log forgets its request ids': 30,
+  'a request id expires as soon as its slot is chosen': 30,
+  'an ordered session takes a value before the earlier ones': 30,
   'a recovery takes any fast vote, not the one that may be chosen': 33,
 };

@@ -11,6 +11,7 @@ import type { Comparisons } from '../../services/learner/compare/comparison.ts';
 import type { CopyRequest } from '../../services/learner/copy/source.ts';
 import type { Copy, CopyPart } from '../../shared/replica/parts.ts';
 import { LearnerNode, type LearnerNodePorts } from '../../services/learner/node.ts';
+import type { Result } from '../../services/learner/replicated-log.ts';
 import { LearnerTrace } from '../../services/learner/trace.ts';
 import { isNewer, quorumOf, type Configuration } from '../../shared/membership/configuration.ts';
 import { DEFAULT_GROUP } from '../../shared/membership/groups.ts';
@@ -32,6 +33,7 @@ import { firstGroupOf } from './changes/groups.ts';
 import { SimProposers } from './proposal-streams.ts';
 import { hex, SimNode, type World } from './node.ts';
 import { BAD_LOG, COUNTERS, ENDED_LOG, RETENTION } from './plan.ts';
+import { REQUESTS_MACHINE_LOG } from './requests/plan.ts';
 import { InspectedStore, listRequests } from './store/inspect.ts';
 import { SimStore, STORE } from './store/node.ts';
 
@@ -57,6 +59,7 @@ const POSITION_BYTES = 250;
 const MACHINES = new Map([
   [COUNTERS, counters(2)],
   [RETENTION, retention],
+  [REQUESTS_MACHINE_LOG, counters()],
 ]);
 /** A command of the store has about a hundred bytes, so its log gets checkpoints of both kinds. */
 const CHECKPOINTS = { slots: 16, bytes: 700 };
@@ -242,6 +245,12 @@ export class SimLearner extends SimNode {
       )
       // The oracle judges in `give`; what it throws is a violation.
       .catch(this.world.fail.bind(this.world));
+  }
+
+  /** Executes a command with a request id. Undefined while the learner is down. */
+  executeRequest(command: Uint8Array, tag: Uint8Array, timeoutMs: number): Promise<Result> | undefined {
+    this.world.stir();
+    return this.#node?.logs.executeRequest(REQUESTS_MACHINE_LOG, command, tag, { timeoutMs });
   }
 
   // ── the node ─────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -585,6 +585,11 @@ export class Oracle {
     return Buffer.from(value, 'latin1');
   }
 
+  /** What a slot was applied as; undefined if its entry was dropped before a learner showed it. */
+  outcomeAt(name: string, slot: number): Applied | undefined {
+    return this.#logs.get(name)?.slots.get(slot)?.applied;
+  }
+
   /** Positions of the acceptors whose votes in a slot at a ballot were seen to leave them, as a set of bits. */
   votersOf(name: string, slot: number, ballot: Ballot): number {
     let voters = 0;

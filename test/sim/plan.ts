@@ -13,6 +13,7 @@ import type { GroupDoing } from './changes/groups.ts';
 import { drawLayout, hasZones, withLostZone } from './changes/zones.ts';
 import type { ZoneDoing, Zones } from './changes/zones.ts';
 import { hex } from './node.ts';
+import { drawRequests, hasRequests, type RequestDoing } from './requests/plan.ts';
 import { drawQuorums, QuorumSets, type SimQuorums } from './quorums.ts';
 import { drawStore, drawStoreSetup, type StoreDoing, type StoreSetup } from './store/plan.ts';
 
@@ -110,6 +111,7 @@ export type Doing =
   | { readonly kind: 'wipe-learner'; readonly learner: number }
   /** One row changes on the disk of a learner. */
   | { readonly kind: 'rot'; readonly learner: number }
+  | RequestDoing
   | StoreDoing
   | ChangeDoing
   | ZoneDoing
@@ -147,6 +149,7 @@ const ORDINARY: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propos
 const COUNTERS_STREAM = 0x0c0047e5;
 const FINISHING_STREAM = 0x0fa15e00;
 const CHANGES_STREAM = 0x0c4a49e5;
+const REQUESTS_STREAM = 0x04e9e575;
 const GROUPS_STREAM = 0x06409005;
 const MACHINES_STREAM = 0x03ac41e5;
 /** The log with the state machine of named counters. */
@@ -208,6 +211,7 @@ function drawPlain(seed: number): Plan {
   drawRetention(new Prng(seed ^ RETENTION_STREAM), setup, parts);
   drawRot(new Prng(seed ^ ROT_STREAM), setup, parts);
   drawEnd(new Prng(seed ^ END_STREAM), setup, parts);
+  if (hasRequests(seed)) parts.push(...drawRequests(new Prng(seed ^ REQUESTS_STREAM), setup.faultsMs));
   if (setup.store === undefined) return { seed, setup, parts: inTime(parts) };
   // Less of the rest, so that such a run takes no longer than others.
   const fewer = parts.filter(({ kind }) => !ORDINARY.has(kind) || store.chance(0.3));

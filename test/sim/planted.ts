@@ -216,8 +216,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a leader does not look whether it knows a proposal',
-    find: '      return known;\n    },\n    feed',
-    replace: '      return NEW;\n    },\n    feed',
+    find: "if (known.kind !== 'refused') return known;",
+    replace: "if (known.kind !== 'refused') return NEW;",
   },
   {
     name: 'a refusal of what was sent before says that it had no effect',
@@ -262,8 +262,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a command that is chosen twice is executed twice',
-    find: "entry.acknowledged).kind !== 'new')",
-    replace: "entry.acknowledged).kind === 'refused')",
+    find: "undefined, request).kind !== 'new')",
+    replace: "undefined, request).kind === 'refused')",
     isSeldom: true,
   },
   {
@@ -275,6 +275,21 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'a command that waits for its end is saved as applied',
     find: '          record();\n          yield;',
     replace: '          slot++;\n          record();\n          slot--;\n          yield;',
+  },
+  {
+    name: 'a learner that loads a log forgets its request ids',
+    find: 'if (numberInKey(key) < log.saved) requests.add(value, numberInKey(key));',
+    replace: '',
+  },
+  {
+    name: 'a request id expires as soon as its slot is chosen',
+    find: 'this.#clock.now() - at >= this.#lifetimeMs',
+    replace: 'this.#clock.now() >= at',
+  },
+  {
+    name: 'an ordered session takes a value before the earlier ones',
+    find: 'if (session.isOrdered && sequence',
+    replace: 'if (false && sequence',
   },
   {
     name: 'session rows on disk keep sessions that have expired',

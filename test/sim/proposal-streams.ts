@@ -1,6 +1,7 @@
 /** The streams on which a learner sends its commands to proposers, over the simulated network: any message may be lost or late. */
 import type { ProposalStream, Proposers, StreamEvent, StreamHello } from '../../services/learner/replicated-log.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { reasonOf } from '../../shared/base/reasons.ts';
 import { clientIdOf } from '../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
@@ -11,6 +12,7 @@ import { codeOf } from '../../shared/wire/status.ts';
 import { MemoryStream } from '../support/calls.ts';
 import type { SimLearner } from './learner.ts';
 import { LEARNER_HEADER } from './proposer.ts';
+import { REQUESTS_MACHINE_LOG } from './requests/plan.ts';
 
 export class SimProposers implements Proposers {
   readonly #learner: SimLearner;
@@ -54,7 +56,8 @@ export class SimProposers implements Proposers {
       session ??= welcome?.session;
       if (welcome !== undefined) tell({ kind: 'welcome', session: welcome.session, leader: welcome.leader });
       for (const { firstSequence, count, firstSlot, leader } of chosen) {
-        for (let at = 0; at < count; at++)
+        // The slot of a request may be that of an attempt in another session. `checkRequests` judges those.
+        for (let at = 0; at < count && log !== REQUESTS_MACHINE_LOG; at++)
           world.oracle.answer(
             log,
             client,
@@ -65,12 +68,12 @@ export class SimProposers implements Proposers {
           );
         tell({ kind: 'chosen', firstSequence, count, firstSlot, leader });
       }
-      for (const { firstSequence, count, code, message, outcome } of refused)
+      for (const { firstSequence, count, code, message, outcome, reason } of refused)
         tell({
           kind: 'refused',
           firstSequence,
           count,
-          error: new SynodError(codeOf(code), message, OUTCOMES[outcome]),
+          error: new SynodError(codeOf(code), message, OUTCOMES[outcome]).because(reasonOf(reason)),
         });
     };
     const stream = new MemoryStream<ProposeStreamResponse, ProposeStreamRequest>({ source: learner.name, onReceived });

@@ -24,6 +24,7 @@ import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/w
 import { silentLog } from '../support/silent-log.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import { hex, SimNode, type World } from './node.ts';
+import { REQUEST_ID_MS, REQUEST_LOGS } from './requests/plan.ts';
 
 /** How often it asks a learner for its configuration. Milliseconds. */
 const HEARSAY_MS = 1_000;
@@ -43,6 +44,15 @@ function checkSteps(machine: Proposer, world: World): void {
     machine.checkInvariants();
     if (effects.some(({ kind }) => kind === 'answer')) world.stir();
     return effects;
+  };
+}
+
+/** The proposer builds the entries of requests itself, so no client can show them to the oracle. */
+function showRequests({ intake }: ProposerNode, world: World): void {
+  const submit = intake.submit.bind(intake);
+  intake.submit = (demand, onAnswer) => {
+    if (REQUEST_LOGS.includes(demand.log)) for (const entry of demand.entries.values()) world.oracle.proposes(entry);
+    submit(demand, onAnswer);
   };
 }
 
@@ -77,6 +87,7 @@ export class SimProposer extends SimNode {
         proposers: world.proposers.map((p) => p.id),
         machine: { batchValuesMax: 8, batchBytesMax: 4_096, probeMs: world.setup.probeMs },
         openMs: 1_000,
+        requestIdMs: REQUEST_ID_MS,
         timing: DEFAULT_TIMING,
         proposalsMax: LIMITS.inFlightMax,
         history: { proposalsMax: 20, wallNow: now, steadyNow: now },
@@ -84,6 +95,7 @@ export class SimProposer extends SimNode {
       this.#nodePorts(),
     );
     checkSteps(node.machine, world);
+    showRequests(node, world);
     this.#node = node;
     node.start();
     // Also without a watch: a timer more would make it another run.

@@ -23,6 +23,9 @@ import { Oracle, Violation } from './oracle.ts';
 import { BAD_LOG, drawPlan, FAST_CLIENTS, type Plan, type Setup } from './plan.ts';
 import { SimProposer } from './proposer.ts';
 import { QuorumSets, settingOf } from './quorums.ts';
+import { checkOrder, checkRequests } from './requests/checks.ts';
+import { RequestClient } from './requests/client.ts';
+import { REQUESTS_MAX } from './requests/plan.ts';
 import { Schedule } from './schedule.ts';
 import { StoreClients } from './store/clients.ts';
 import { pauseOftenWhile } from './store/inspect.ts';
@@ -94,6 +97,7 @@ class Run implements World {
   /** Two that share their ids. */
   readonly #twins: readonly SimClient[];
   readonly #reader: SimReader;
+  readonly #requests = new RequestClient(this);
   readonly #storeClients: StoreClients | undefined;
   readonly #faults: Faults;
   readonly #coverage: Record<string, number> = {};
@@ -111,7 +115,7 @@ class Run implements World {
     const ids = Array.from({ length: setup.acceptors }, (_, i) => i + 1);
     this.quorum = quorumSystem(settingOf(setup.quorums, ids), ids);
     this.sets = new QuorumSets(setup.acceptors, setup.quorums);
-    this.limits = { window: LIMITS.sessionWindow, sessionsMax: setup.sessionsMax };
+    this.limits = { window: LIMITS.sessionWindow, sessionsMax: setup.sessionsMax, requestsMax: REQUESTS_MAX };
     this.oracle = new Oracle({
       setsOf: (configuration) => this.chain.link(configuration).sets,
       noOp: this.noOp,
@@ -187,7 +191,9 @@ class Run implements World {
     if (this.setup.isNew) this.#faults.init.run();
     const kept = this.#options.keep === undefined ? undefined : new Set(this.#options.keep);
     for (const [number, part] of this.#plan.parts.entries())
-      if (kept === undefined || kept.has(number)) this.#faults.plan(part);
+      if (kept?.has(number) === false) continue;
+      else if (part.kind === 'request') this.schedule.after(part.at, () => this.#requests.send(part));
+      else this.#faults.plan(part);
     this.schedule.after(this.setup.faultsMs, () => {
       this.#faults.end();
     });
@@ -215,6 +221,10 @@ class Run implements World {
     }
     if (this.#error !== undefined) return;
     this.oracle.finish();
+    checkOrder(this.oracle);
+    // A proposer takes a jump of its clock for time that has passed, and lets ids expire early.
+    const hasJump = this.#coverage['clock jump'] !== undefined;
+    checkRequests(this, this.#requests.answers, hasJump ? Infinity : this.setup.drift);
     for (const learner of this.learners) learner.finishStore();
     const wrong = this.watch?.judge(this.oracle) ?? [];
     if (wrong.length > 0) throw new Violation(`trace: ${wrong.slice(0, 5).join('; ')}`);
@@ -224,6 +234,7 @@ class Run implements World {
     return (
       [...this.#clients, ...this.#fastClients, ...this.#twins].every((client) => client.isDone) &&
       this.#reader.isDone &&
+      this.#requests.isDone &&
       this.#storeClients?.unfinished === undefined &&
       this.#changing() === undefined &&
       this.#faults.groups.unfinished === undefined &&
@@ -268,6 +279,7 @@ class Run implements World {
     const all = [...this.#clients, ...this.#fastClients, ...this.#twins];
     const clients = all.filter((client) => !client.isDone).map((client) => client.progress);
     if (!this.#reader.isDone) clients.push('a read is not answered');
+    if (!this.#requests.isDone) clients.push('a request is not answered');
     const store = this.#storeClients?.unfinished;
     for (const more of [store, this.#changing(), this.#faults.groups.unfinished])
       if (more !== undefined) clients.push(more);

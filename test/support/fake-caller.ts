@@ -41,7 +41,7 @@ export function makeHub(
     routes,
     admission: new Admission({ memory, scheduler, timing: DEFAULT_TIMING }),
     overloaded: { code: 8, message: 'overloaded' },
-    refusalFields: [],
+    errorFields: () => [],
     open,
     refusals,
     later: (connection) => {

@@ -1,4 +1,5 @@
 import { commandsPage } from './commands.ts';
+import { errorsPage } from './errors.ts';
 import { metricsPage } from './metrics.ts';
 import { packagePage } from './package.ts';
 import { rightsPage } from './rights.ts';
@@ -8,6 +9,7 @@ import { settingsPage } from './settings.ts';
 export async function referencePages(root: string): Promise<Record<string, string>> {
   return {
     'docs/reference/commands.md': commandsPage(),
+    'docs/reference/errors.md': errorsPage(),
     'docs/reference/metrics.md': await metricsPage(),
     'docs/reference/package.md': packagePage(root),
     'docs/reference/rights.md': rightsPage(),

@@ -144,7 +144,7 @@ export async function workOf(options: BackupOptions, io: Io): Promise<Work & { w
     saidAt = performance.now();
     io.out(json ? JSON.stringify({ progress: { bytes, all } }) : `read ${bytesText(bytes)} of ${bytesText(all)}`);
   };
-  const machines = await loadMachines(options.machines);
+  const { machines } = await loadMachines(options.machines);
   return { machines, scratch, signal: io.signal, onProgress, wants: (log) => !without.includes(log) };
 }
 

@@ -95,7 +95,7 @@ export class Printer {
     io.out(`${showName(this.log)}  ${which}${progressText(progress, ballot)}  after ${round(ms)} ms`);
   }
 
-  /** `from`: `nextSlot` before the value was sent. Later answers say nothing of its slot: values that are sent again change their order. */
+  /** `from`: `nextSlot` before the value was sent. If the value is chosen, its slot is not below that. */
   sent(value: Uint8Array, from: number): void {
     this.#values.set(++this.#sent, { value, from });
   }

@@ -4,6 +4,7 @@
  */
 import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { reasonOf } from '../../../shared/base/reasons.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { ListedDirectory } from '../../../shared/host/discovery/listed-directory.ts';
 import { Member } from '../../../shared/host/member.ts';
@@ -106,7 +107,10 @@ export class ProposerLinks implements Proposers {
       },
     });
     const header = writeHeader(this.#ports.header);
-    stream.send({ hello: { header, log, protocol: Protocol.PROTOCOL_MULTI, client: key, session }, proposals: [] });
+    stream.send({
+      hello: { header, log, protocol: Protocol.PROTOCOL_MULTI, client: key, session },
+      proposals: [],
+    });
     return {
       send: (proposals) => stream.send({ hello: undefined, proposals: [{ ...proposals, progress: false }] }),
       close: stream.cancel,
@@ -228,8 +232,8 @@ function* eventsOf({ welcome, chosen, refused }: ProposeStreamResponse): Iterabl
   if (welcome !== undefined) yield { kind: 'welcome', session: welcome.session, leader: welcome.leader };
   for (const { firstSequence, count, firstSlot, leader } of chosen)
     yield { kind: 'chosen', firstSequence, count, firstSlot, leader };
-  for (const { firstSequence, count, code, message, outcome } of refused) {
+  for (const { firstSequence, count, code, message, outcome, reason } of refused) {
     const error = new SynodError(codeOf(code), message, outcome === Outcome.OUTCOME_NONE ? 'none' : 'unknown');
-    yield { kind: 'refused', firstSequence, count, error };
+    yield { kind: 'refused', firstSequence, count, error: error.because(reasonOf(reason)) };
   }
 }

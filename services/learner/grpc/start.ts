@@ -42,6 +42,7 @@ import { forgetLearner } from './forgetting.ts';
 import { Machines } from '../serve/machines.ts';
 import { LearnerMetrics } from '../metrics.ts';
 import { loadMachines } from '../../../shared/host/own-machines.ts';
+import type { LoadedMachines } from '../../../shared/host/own-machines.ts';
 import { Peers } from './peers.ts';
 import { Reads } from '../serve/reads.ts';
 import { learnerService } from './service.ts';
@@ -61,6 +62,8 @@ const newHash = (): Hash => createHash('sha256');
 export interface LearnerPorts extends RolePorts, DataPorts {
   /** Leases do not age by themselves, only by `Stores.advance`. All learners need the same. Default: real time. */
   readonly virtualTime?: VirtualTime | undefined;
+  /** These take the place of the module that the setting `machines` names. */
+  readonly machines?: LoadedMachines['machines'] | undefined;
 }
 
 export interface RunningLearner extends RunningRole {
@@ -83,11 +86,11 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
   const first = quorumSystem(config.quorum, [...config.acceptors.keys()]);
   // The module's own code runs now, and may wait for ever.
   if (config.machines !== undefined) ports.log.info({ module: config.machines }, 'loading state machines');
-  const machines = await loadMachines(config.machines);
-  const data = await Data.open(config, machinesByLog(machines), ports);
+  const loaded = ports.machines ? { machines: ports.machines, moduleHash: '' } : await loadMachines(config.machines);
+  const data = await Data.open(config, machinesByLog(loaded.machines), ports);
   let learner: LearnerProcess | undefined;
   try {
-    learner = new LearnerProcess(config, first, data, machines, ports);
+    learner = new LearnerProcess(config, first, data, loaded, ports);
     await learner.start();
     return learner;
   } catch (error) {
@@ -120,7 +123,7 @@ class LearnerProcess implements RunningLearner {
     config: LearnerConfig,
     first: QuorumSystem,
     data: Data,
-    machines: ReadonlyMap<string, StateMachine>,
+    { machines, moduleHash }: LoadedMachines,
     ports: LearnerPorts,
   ) {
     const { id, cluster, acceptors } = config;
@@ -170,6 +173,8 @@ class LearnerProcess implements RunningLearner {
       peers: this.#peers,
       proposers: this.#proposers,
       subscriptions: this.#subscriptions,
+      machines,
+      moduleHash,
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
       stalled: () => this.#readiness.stalled,

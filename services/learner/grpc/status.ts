@@ -17,13 +17,14 @@ import type {
   RememberedAcceptor,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { AcceptorStreams } from './acceptors.ts';
+import type { LoadedMachines } from '../../../shared/host/own-machines.ts';
 import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
 import type { ProposerLinks } from './proposers.ts';
 import { reused } from '../reused.ts';
 import type { Subscriptions } from '../serve/subscriptions.ts';
 
-export interface StatusOptions {
+export interface StatusOptions extends LoadedMachines {
   readonly host: Host;
   readonly node: LearnerNode;
   readonly acceptors: AcceptorStreams;
@@ -80,7 +81,7 @@ export class StatusPages {
   }
 
   status(): Omit<LearnerServiceStatusResponse, 'backupExpected'> {
-    const { host, node, proposers, subscriptions, storeBytes, stores } = this.#options;
+    const { host, node, proposers, subscriptions, storeBytes, stores, peers, machines, moduleHash } = this.#options;
     const { replica, followed, placement } = node;
     const members = replica.known.members();
     return {
@@ -110,6 +111,12 @@ export class StatusPages {
       stores: stores().places,
       group: placement.group,
       members: members && writeMembers(members),
+      machines: Array.from(machines, ([name, { version = 1 }]) => ({
+        name,
+        version,
+        versionInUse: peers.versions.versionOf(name),
+      })),
+      moduleHash,
     };
   }
 

@@ -6,6 +6,7 @@ import { requireOperator } from '../../../shared/wire/rights.ts';
 import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { decodeJson, encodeJson, parseObject } from '../../../shared/machine/json.ts';
+import { requestTag, reusedIdError } from '../../../shared/machine/requests.ts';
 import { endsEmpty, retention } from '../../../shared/machine/retention.ts';
 import type { RetentionCommand, RetentionList } from '../../../shared/machine/retention.ts';
 import { bytesOfMachine } from '../../../shared/machine/state-machine.ts';
@@ -78,6 +79,7 @@ export class Machines {
     if (machine === retention) requireOperator(call, 'commands that trim and end logs');
     if (machine === stores) requireOperator(call, 'commands that create, change and delete stores');
     const log = machineLog(request.machine);
+    const tag = request.requestId ? requestTag(request.requestId, request.command) : undefined;
     const halted = followed.stopOf(log);
     if (halted?.isEnded === true) throw stoppedError(halted);
     // The command would take effect, and this learner could not say how. Another one may.
@@ -89,13 +91,15 @@ export class Machines {
     // The command could take effect, and this learner would not learn its result.
     const deafness = isOfOperators ? undefined : this.#deafness();
     if (deafness !== undefined) throw new SynodError('UNAVAILABLE', deafness);
-    // A copy: the request is a view into memory that holds the requests of others, too.
-    const checked = ofMachine(request.machine, () =>
-      bytesOfMachine(
-        machine.check(copyOf(request.command), this.#others.versionOf(request.machine)),
-        'the command that `check` returned',
-      ),
-    );
+    let checked: Uint8Array;
+    try {
+      checked = this.#check(machine, request);
+    } catch (error) {
+      // `check` may look at the time, and so refuse the retry of a command that has taken effect.
+      const earlier = tag && (await this.#findEarlier(log, tag, call));
+      if (earlier === undefined) throw error;
+      return earlier;
+    }
     if (!isOfOperators) requireSpace(this.#node, request.machine, checked);
     const checkMs = waitMsOf(call, this.#resources);
     const listOf: ListOf = (name) =>
@@ -113,12 +117,15 @@ export class Machines {
         machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
       );
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
-    const { slot, result: applied } = await logs.of(log).execute(command, {
+    const deadline = {
       timeoutMs: beforeDeadline(call.timeoutMs),
       get isCancelled() {
         return call.isCancelled;
       },
-    });
+    };
+    const { slot, result: applied } = await (tag === undefined
+      ? logs.of(log).execute(command, deadline)
+      : logs.executeRequest(log, command, tag, deadline));
     const result = applied as Uint8Array;
     // A command that came too late has ended nothing.
     if (ended !== undefined && this.#node.ended.has(ended))
@@ -128,7 +135,9 @@ export class Machines {
         'FAILED_PRECONDITION',
         `the result of the command has ${result.length} bytes; the limit is ${RESULT_BYTES_MAX}. The command took effect in slot ${slot} of log "${log}": do not send it again. Let the state machine return less`,
         'unknown',
-      );
+      )
+        .because('result-too-large')
+        .inSlot(slot);
     return { slot, result };
   }
 
@@ -151,13 +160,29 @@ export class Machines {
     });
   }
 
+  #check(machine: StateMachine, { machine: name, command }: ExecuteRequest): Uint8Array {
+    // The machine gets a copy, because the request is a view into memory that holds the requests of others, too.
+    const check = (): unknown => machine.check(copyOf(command), this.#others.versionOf(name));
+    return ofMachine(name, () => bytesOfMachine(check(), 'the command that `check` returned'));
+  }
+
+  /** The answer to an earlier attempt of a request, if one has taken effect. */
+  async #findEarlier(log: string, tag: Uint8Array, call: Call): Promise<ExecuteResponse | undefined> {
+    const { barrier, replica } = this.#node;
+    await barrier.linearizable(log, Infinity, waitMsOf(call, this.#resources));
+    await this.#resources.scheduler.run('member', log, replica.load(log));
+    const earlier = replica.findRequest(log, tag);
+    if (earlier?.isSameValue === false) throw reusedIdError(earlier.slot);
+    return earlier && { slot: earlier.slot, result: replica.resultOfRequest(log, earlier.slot) };
+  }
+
   #machine(name: string): StateMachine {
     const machine = this.#machines.get(name);
     if (machine !== undefined) return machine;
     throw new SynodError(
       'NOT_FOUND',
       `this learner has no state machine ${JSON.stringify(name.slice(0, LIMITS.logNameBytesMax))}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
-    );
+    ).because('no-such-machine');
   }
 }
 
@@ -176,7 +201,7 @@ function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): 
   throw new SynodError(
     'RESOURCE_EXHAUSTED',
     `this learner's disk is nearly full, so the state machine "${machine}" takes no commands: give it more space, or drop values (synodctl log trim, keep or end; counter clear)`,
-  );
+  ).because('no-space');
 }
 
 /** Revisions that a store may still get while it is being deleted. */
@@ -286,9 +311,10 @@ function ofMachine<T>(name: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
-    if (error instanceof SynodError) throw error;
+    if (error instanceof SynodError) throw error.code === 'INVALID_ARGUMENT' ? error.because('invalid-command') : error;
     const isRefusal = error instanceof Error && 'code' in error && error.code === 'INVALID_ARGUMENT';
     const text = isRefusal ? error.message : `the state machine "${name}" failed: ${messageOf(error)}`;
-    throw new SynodError(isRefusal ? 'INVALID_ARGUMENT' : 'FAILED_PRECONDITION', text, 'none', error);
+    if (isRefusal) throw new SynodError('INVALID_ARGUMENT', text, 'none', error).because('invalid-command');
+    throw new SynodError('FAILED_PRECONDITION', text, 'none', error).because('machine-failed');
   }
 }

@@ -1,8 +1,9 @@
 /** What a user holds of an embedded cluster: its addresses, its clients, its end. */
+import type { Interceptor } from '@grpc/grpc-js';
 import { CALLBACK, POSITIVE, whole } from '../../../shared/client/arguments.ts';
 import type { Kinds } from '../../../shared/client/arguments.ts';
-import { connect } from '../../../shared/client/index.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
+import { SynodClient } from '../../../shared/client/index.ts';
+import { PORT_BASES, readPortBase } from '../../../shared/client/addresses.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
 import { CLAIMED_MEMBERS_MAX } from '../layout.ts';
 import type { Role } from '../layout.ts';
@@ -10,6 +11,12 @@ import type { Members } from './members.ts';
 import type { Cluster, ClusterClientOptions, ClusterOptions } from './types.ts';
 
 const PATH = { must: 'a path', holds: (given: unknown) => typeof given === 'string' && given !== '' };
+export const MACHINES = {
+  must: 'a path, or an object with state machines by name',
+  holds: (given: unknown) =>
+    PATH.holds(given) ||
+    (typeof given === 'object' && given !== null && !('apply' in given && typeof given.apply === 'function')),
+};
 
 export const CLUSTER_OPTIONS: Kinds<ClusterOptions> = {
   data: PATH,
@@ -17,7 +24,11 @@ export const CLUSTER_OPTIONS: Kinds<ClusterOptions> = {
   proposers: whole(1, CLAIMED_MEMBERS_MAX),
   learners: whole(1, CLAIMED_MEMBERS_MAX),
   keepRevisions: POSITIVE,
-  machines: PATH,
+  machines: MACHINES,
+  portBase: {
+    must: PORT_BASES,
+    holds: (given) => typeof given === 'number' && readPortBase(String(given)) !== undefined,
+  },
   onLog: CALLBACK,
   onError: CALLBACK,
 };
@@ -37,6 +48,10 @@ export class EmbeddedCluster implements Cluster {
   }
 
   connect(options: ClusterClientOptions = {}): SynodClient {
+    return this.connectThrough([], options);
+  }
+
+  protected connectThrough(interceptors: readonly Interceptor[], options: ClusterClientOptions): SynodClient {
     this.#members.requireOpen();
     const own = ['proposers', 'learners', 'stores', 'cluster', 'tls'].find(
       (name) => name in (Object(options) as object),
@@ -47,13 +62,16 @@ export class EmbeddedCluster implements Cluster {
       );
     const addresses = (role: Role): string[] =>
       this.#members.all.flatMap(({ member }) => (member.role === role ? member.grpc : []));
-    const client = connect({
-      ...options,
-      cluster: this.#members.cluster,
-      proposers: addresses('proposer'),
-      learners: addresses('learner'),
-      stores: this.stores,
-    });
+    const client = new SynodClient(
+      {
+        ...options,
+        cluster: this.#members.cluster,
+        proposers: addresses('proposer'),
+        learners: addresses('learner'),
+        stores: this.stores,
+      },
+      interceptors,
+    );
     this.#clients.push(client);
     return client;
   }

@@ -4,7 +4,7 @@ import { CLUSTER_OPTIONS, EmbeddedCluster } from './cluster.ts';
 import { Members } from './members.ts';
 import type { Cluster, ClusterOptions } from './types.ts';
 
-export type { Cluster, ClusterClientOptions, ClusterOptions } from './types.ts';
+export type { Cluster, ClusterClientOptions, ClusterOptions, Machines } from './types.ts';
 
 /**
  * Starts acceptors, proposers and learners in this process, and resolves when all are ready. They are the classes that

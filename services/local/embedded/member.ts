@@ -2,9 +2,12 @@
  * A member that runs in this process. It does for a role what `main.ts` does in a process, and outlives the role's
  * starts.
  */
+import { resolve } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import type { RolePorts } from '../../../shared/host/host.ts';
+import { withOwnMachines } from '../../../shared/host/own-machines.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { createLogger } from '../../../shared/process/telemetry/logger.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { openData, startAcceptor } from '../../acceptor/grpc/start.ts';
@@ -23,6 +26,7 @@ import type { Launched, Standby } from '../ready.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryDisk as MemoryRows } from './memory-replica.ts';
 import { RunClock } from './run-clock.ts';
+import type { Machines } from './types.ts';
 
 export interface MemberOptions {
   /** As text, by the names of docs/reference/settings.md. Each role takes those that it knows. */
@@ -53,6 +57,8 @@ export class Member implements Launched {
   readonly #disk = new MemoryDisk({ mayCrash: false });
   readonly #rows = new MemoryRows();
   #run: Run | undefined;
+  #module: string | undefined;
+  #machines: ReadonlyMap<string, StateMachine> | undefined;
   /** The last start or end. Each waits for the one before, because they have the same ports and the same disk. */
   #last = Promise.resolve();
 
@@ -69,6 +75,12 @@ export class Member implements Launched {
   /** Undefined while the member is down. */
   get run(): Run | undefined {
     return this.#run;
+  }
+
+  /** A learner has these from its next start on. Throws INVALID_ARGUMENT for an object that is no state machine. */
+  useMachines(machines: Machines | undefined): void {
+    this.#machines = typeof machines === 'object' ? withOwnMachines(machines, 'the option machines') : undefined;
+    this.#module = typeof machines === 'string' ? resolve(machines) : undefined;
   }
 
   /** Resolves when the member serves. Does nothing if it runs. */
@@ -151,8 +163,8 @@ export class Member implements Launched {
         end: (isKill) => (isKill ? proposer.abandon() : proposer.stop(DEFAULT_TIMING.tickMs)),
       };
     }
-    const own = { ...ports, virtualTime, ...(isInMemory && { rows: this.#rows.rows() }) };
-    const learner = await startLearner(learnerSettings.parse(settings), own);
+    const own = { ...ports, virtualTime, machines: this.#machines, ...(isInMemory && { rows: this.#rows.rows() }) };
+    const learner = await startLearner(learnerSettings.parse({ ...settings, machines: this.#module }), own);
     return {
       host: learner.host,
       stores: learner.stores,

@@ -58,7 +58,7 @@ export class Members {
         held.add(() => lock.release());
       }
       const record = recordOf(data, options);
-      const { base, release } = await claimPortBase();
+      const { base, release } = await claimPortBase(options.portBase);
       held.add(release);
       const shape = { ...record.local, quorum: record.quorum, proposers: options.proposers ?? USUAL.proposer };
       const save: Plan['save'] = (next) => {
@@ -89,7 +89,6 @@ export class Members {
       secret: plan.secret,
       faults: String(options.hasFaults),
       'store.keep.revisions': String(keepRevisions),
-      machines: machines && resolve(machines),
       // The smallest there is: a segment is filled before it is used, in memory too.
       'journal.segment.bytes': '16MiB',
       // No operator could replace an acceptor whose folder is lost: the start waits for it.
@@ -106,6 +105,7 @@ export class Members {
     launcher.add(
       ...places.map((each) => new Member(each, { ...common, settings: { ...launcher.settingsOf(each), ...own } })),
     );
+    for (const member of this.all) member.useMachines(machines);
   }
 
   /** Acceptors, proposers, learners. */

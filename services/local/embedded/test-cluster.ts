@@ -1,17 +1,20 @@
 /** An embedded cluster that can be broken on purpose. `test-types.ts` says what each method promises. */
 import { inspect } from 'node:util';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { checkOptions, checkRead, DURATION, whole } from '../../../shared/client/arguments.ts';
+import { checkArgument, checkOptions, checkRead, DURATION, whole } from '../../../shared/client/arguments.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import { compareBallots } from '../../../shared/paxos/ballot.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { FAULT_LIMITS } from '../../../shared/wire/codec/fault.ts';
 import type { Fault, FaultAction, FaultDirection } from '../../../shared/wire/codec/fault.ts';
-import { EmbeddedCluster } from './cluster.ts';
+import { ClientLine } from './client-line.ts';
+import { EmbeddedCluster, MACHINES } from './cluster.ts';
 import type { Member } from './member.ts';
 import type { Members } from './members.ts';
 import type { Renewals } from './renewals.ts';
 import type { MemberName, TestCluster, VirtualClock, WaitOptions } from './test-types.ts';
+import type { ClusterClientOptions, Machines } from './types.ts';
 
 const WAIT_MS = 30_000;
 /** Ten years. The clock of a store must stay an exact number, however often it is advanced. */
@@ -27,6 +30,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   readonly #renewals: Renewals | undefined;
   /** A role forgets its faults when it ends, so they are kept here for its next start. */
   #faults: { readonly at: Member; readonly fault: Fault }[] = [];
+  readonly #lines = new Map<SynodClient, ClientLine>();
   /** Two advances at once would count the same time. */
   #advancing: Promise<unknown> = Promise.resolve();
 
@@ -39,6 +43,36 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
 
   get running(): MemberName[] {
     return this.#members.all.filter(({ run }) => run !== undefined).map(nameOf);
+  }
+
+  override connect(options: ClusterClientOptions = {}): SynodClient {
+    const line = new ClientLine();
+    const client = this.connectThrough([line.interceptor], options);
+    this.#lines.set(client, line);
+    return client;
+  }
+
+  override close(): Promise<void> {
+    // A client that is cut off would try to release its leases for all of its time.
+    for (const line of this.#lines.values()) line.heal();
+    return super.close();
+  }
+
+  cutOff(client: SynodClient): Promise<void> {
+    return atOnce(() => {
+      this.#members.requireOpen();
+      const line = this.#lines.get(client);
+      if (line === undefined) throw new TypeError("cutOff takes a client that this cluster's connect has made");
+      line.cut();
+    });
+  }
+
+  async restartWith(learner: MemberName, machines: Machines): Promise<void> {
+    const [member] = this.#named('restartWith', [learner]);
+    if (member?.member.role !== 'learner') throw new TypeError(`${learner} is no learner, so it has no state machines`);
+    checkArgument('the machines of restartWith', machines, MACHINES);
+    member.useMachines(machines);
+    await this.restart(learner);
   }
 
   async kill(...names: MemberName[]): Promise<void> {
@@ -101,6 +135,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
     return atOnce(() => {
       this.#members.requireOpen();
       this.#faults = [];
+      for (const line of this.#lines.values()) line.heal();
       for (const { run } of this.#members.all) run?.host.faults.heal();
     });
   }

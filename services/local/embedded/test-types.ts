@@ -1,5 +1,6 @@
 /** The options and the methods of a cluster for tests. */
-import type { Cluster, ClusterOptions } from './types.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
+import type { Cluster, ClusterOptions, Machines } from './types.ts';
 
 /** A member of a cluster: its role and its number from 1, such as `acceptor-2`. */
 export type MemberName = `${'acceptor' | 'proposer' | 'learner'}-${number}`;
@@ -98,6 +99,23 @@ export interface TestCluster extends Cluster {
    */
   restart(...members: MemberName[]): Promise<void>;
   /**
+   * Restarts a learner with other state machines, as a rolling upgrade does. It keeps them through later restarts.
+   *
+   * @example
+   * ```js
+   * import { defineMachine } from 'synod/machine';
+   * import { startTestCluster } from 'synod/testing';
+   *
+   * const [first, second] = [1, 2].map((version) => defineMachine({ name: 'shop', version, tables: {}, commands: {} }));
+   * await using cluster = await startTestCluster({ machines: { shop: first } });
+   * for (const learner of ['learner-1', 'learner-2']) {
+   *   await cluster.restartWith(learner, { shop: second });
+   *   await cluster.ready();
+   * }
+   * ```
+   */
+  restartWith(learner: MemberName, machines: Machines): Promise<void>;
+  /**
    * Resolves with the proposer that leads a log, or the store if no log is named. It waits while there is none: a log
    * gets its leader with a proposal. If a partition has left two that take themselves for the leader, it is the one
    * with the higher ballot.
@@ -153,7 +171,22 @@ export interface TestCluster extends Cluster {
    * ```
    */
   delay(members: readonly MemberName[], ms: number): Promise<void>;
-  /** Ends all partitions and delays. Members that are down stay so: see `restart`. */
+  /**
+   * Cuts a client of `connect` off from all members, until `heal()`. Its calls in progress break with an unknown outcome,
+   * and new ones find nobody. It cannot renew its leases, so it loses its locks and leads.
+   *
+   * @example
+   * ```js
+   * import { startTestCluster } from 'synod/testing';
+   *
+   * await using cluster = await startTestCluster();
+   * const client = cluster.connect();
+   * await cluster.cutOff(client);
+   * await client.propose('orders', 'tea', { timeoutMs: 100 }).catch((error) => console.log(error.outcome)); // none
+   * ```
+   */
+  cutOff(client: SynodClient): Promise<void>;
+  /** Ends all partitions and delays, also for clients. Members that are down stay so: see `restart`. */
   heal(): Promise<void>;
   /**
    * Resolves when all members that run are ready, as `/readyz` means it, or lack only a module. The error after the

@@ -1,5 +1,9 @@
 /** The options and the methods of an embedded cluster. */
 import type { ClientOptions, SynodClient } from '../../../shared/client/index.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+
+/** Your state machines by name, or the path of a module that exports them as `machines` (docs/use/state-machines.md). */
+export type Machines = string | Readonly<Record<string, StateMachine>>;
 
 /** The options of `startCluster`. */
 export interface ClusterOptions {
@@ -20,11 +24,10 @@ export interface ClusterOptions {
    * Default 10,000.
    */
   readonly keepRevisions?: number | undefined;
-  /**
-   * The path of a JavaScript module that exports your own state machines as `machines` (docs/use/state-machines.md).
-   * Default: none.
-   */
-  readonly machines?: string | undefined;
+  /** Your own state machines. Default: none. */
+  readonly machines?: Machines | undefined;
+  /** The port base, as for `synod start`, so that other programs know the addresses beforehand. Default: a free one. */
+  readonly portBase?: number | undefined;
   /**
    * Gets the log of all members from level `info` up: one line of JSON each time, with its line break. If it throws, or
    * returns a promise that rejects, the line is lost, and `onError` hears of it once. Default: nothing is logged.
@@ -44,7 +47,7 @@ export type ClusterClientOptions = Omit<ClientOptions, 'proposers' | 'learners' 
 export interface Cluster {
   /**
    * The addresses of all members and of the store, in the form of `SYNOD_ENDPOINTS` and of `synodctl --endpoints`. With
-   * it, other processes on this machine reach the cluster. The addresses differ from one `startCluster` to the next.
+   * it, other processes on this machine reach the cluster. Without `portBase`, they differ from one start to the next.
    *
    * @example
    * ```js

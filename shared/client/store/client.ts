@@ -6,6 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { realClock } from '../../process/clock.ts';
+import type { Interceptor } from '@grpc/grpc-js';
 import { hasReason } from '../../base/errors.ts';
 import { retry } from '../../base/retry.ts';
 import type { Failure, RetryOptions } from '../../base/retry.ts';
@@ -47,6 +48,8 @@ export interface StorePlace extends Advice {
   readonly failFast?: boolean;
   /** The store may be a real etcd, which ends a connection that pings as often as ours do. Default false. */
   readonly mayBeEtcd?: boolean;
+  /** All calls pass these. Default: none. */
+  readonly interceptors?: readonly Interceptor[];
 }
 
 /** How a call is made again and again. Its `timeoutMs` may be Infinity. */
@@ -444,6 +447,7 @@ export class StoreClient {
       fromStatus: readerOf(address, this.#place),
       secured: securedBy(this.#place.tls, 'learner'),
       metadata: () => this.#metadata(),
+      interceptors: [...(this.#place.interceptors ?? [])],
     });
   }
 

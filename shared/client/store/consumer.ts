@@ -1,32 +1,25 @@
 /**
- * A reader of a log whose position is a key of the store. A commit moves it by compare-and-set, together with the
+ * A reader of a log, or of a machine's events, whose position is a key of the store. A commit moves it by compare-and-set, together with the
  * effects of the entries.
  */
-import { hasReason } from '../../base/errors.ts';
 import { newId } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
-import { CALL, LIST, MS_MAX, SIGNAL, SLOT, TEXT, checkArgument, checkOptions, checkRead } from '../arguments.ts';
+import { CALL, LIST, TEXT, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
 import { linkedTo, streamOf } from '../streams.ts';
-import type { CallOptions, Entry, Page, ReadOptions, Stream, SubscribeOptions } from '../types.ts';
+import type { CallOptions, Stream } from '../types.ts';
 import type { StoreClient } from './client.ts';
 import { spanOf } from './keys.ts';
 import { compareOf, foundBy, keyOf, operationOf, readOf, requestOf, textOf } from './requests.ts';
+import type { Source } from './sources.ts';
 import { read } from './store.ts';
 import type { CommitOptions, Consumer, ConsumerOptions } from './types.ts';
 import { nextChange } from './watching.ts';
 
-const CONSUMER: Kinds<ConsumerOptions> = { log: TEXT, from: SLOT, signal: SIGNAL };
 const COMMIT: Kinds<CommitOptions> = { ...CALL, if: LIST, then: LIST };
-
-/** What a consumer needs of the client. */
-export interface Logs {
-  subscribe(log: string, options: SubscribeOptions): Stream<Entry>;
-  read(log: string, options: ReadOptions): Promise<Pick<Page, 'entries' | 'first'>>;
-}
 
 /** One pass over the log, from the stored position on. It ends with the first commit that is refused. */
 interface Pass {
@@ -48,28 +41,26 @@ interface Pass {
   readonly refused: AbortController;
 }
 
-export class StoredConsumer implements Consumer {
+export class StoredConsumer<Item extends object> implements Consumer<Item> {
   readonly #client: StoreClient;
-  readonly #logs: Logs;
-  readonly #options: ConsumerOptions;
+  readonly #source: Source<Item>;
+  readonly #options: Omit<ConsumerOptions, 'log'>;
   readonly #key: Uint8Array;
-  readonly #passes = new WeakMap<Entry, Pass>();
+  readonly #passes = new WeakMap<Item, Pass>();
   readonly #disposed = new AbortController();
   /** Commits go one by one, in the order of the calls. */
   #committed: Promise<unknown> = Promise.resolve();
 
-  constructor(client: StoreClient, logs: Logs, name: string, options: ConsumerOptions) {
+  constructor(client: StoreClient, source: Source<Item>, name: string, options: Omit<ConsumerOptions, 'log'>) {
     checkArgument('the name of a consumer', name, TEXT);
-    checkOptions('consumer', options, CONSUMER);
-    checkRead(options.log);
     this.#client = client;
-    this.#logs = logs;
+    this.#source = source;
     this.#options = options;
     // The name of a log may have slashes, too.
-    this.#key = keyOf(`consumers/${encodeURIComponent(options.log)}/${name}`);
+    this.#key = keyOf(`consumers/${encodeURIComponent(source.name)}/${name}`);
   }
 
-  [Symbol.asyncIterator](): Stream<Entry> {
+  [Symbol.asyncIterator](): Stream<Item> {
     return streamOf([this.#options.signal, this.#disposed.signal], (signal) => this.#entries(signal));
   }
 
@@ -83,10 +74,10 @@ export class StoredConsumer implements Consumer {
     return (await this.#begin(options)).next;
   }
 
-  async commit(entry: Entry, options: CommitOptions = {}): Promise<boolean> {
+  async commit(entry: Item, options: CommitOptions = {}): Promise<boolean> {
     const pass = this.#passes.get(entry);
     if (pass === undefined) throw new TypeError('commit takes an entry that a loop over this consumer has given');
-    const effects = this.#effectsOf(options, pass, entry.slot + 1);
+    const effects = this.#effectsOf(options, pass, this.#source.positionOf(entry) + 1);
     const done = this.#committed.then(() => this.#commit(pass, entry, effects, options));
     this.#committed = done.catch(() => undefined);
     return done;
@@ -105,14 +96,14 @@ export class StoredConsumer implements Consumer {
     }
   }
 
-  async *#entries(ending: AbortSignal): AsyncGenerator<Entry, void, undefined> {
+  async *#entries(ending: AbortSignal): AsyncGenerator<Item, void, undefined> {
     for (let limit: CallOptions = {}; !ending.aborted; limit = FOR_EVER) {
       await this.#committed;
       const pass = await this.#begin({ ...limit, signal: ending });
       await this.#requireSameLog(pass, { ...limit, signal: ending });
       const over = linkedTo(ending, pass.refused.signal);
       try {
-        for await (const entry of this.#logs.subscribe(this.#options.log, { from: pass.next, signal: over.signal })) {
+        for await (const entry of this.#source.itemsFrom(pass.next, over.signal)) {
           this.#passes.set(entry, pass);
           yield entry;
         }
@@ -140,33 +131,22 @@ export class StoredConsumer implements Consumer {
    * that it has never seen.
    */
   async #requireSameLog({ next, mark }: Pass, options: CallOptions): Promise<void> {
-    if (mark === undefined) return;
-    const { log } = this.#options;
-    // A read takes no infinite limit.
-    const limit = options.timeoutMs === Infinity ? { timeoutMs: MS_MAX } : {};
-    try {
-      const { entries, first } = await this.#logs.read(log, { ...options, ...limit, from: next - 1, to: next });
-      if (first >= next || entries.some((entry) => markOf(entry) === mark)) return;
-    } catch (error) {
-      // The entry is trimmed, or the log has stopped. If that matters, the subscription says so.
-      if (error instanceof ClientError && ['OUT_OF_RANGE', 'FAILED_PRECONDITION'].includes(error.code)) return;
-      // A log that was ended is NOT_FOUND, too.
-      if (!hasReason(error, 'no-such-log')) throw error;
-    }
+    const mismatch = mark === undefined ? undefined : await this.#source.findMismatch(next - 1, mark, options);
+    if (mismatch === undefined) return;
     throw new ClientError(
       'FAILED_PRECONDITION',
-      `slot ${next - 1} of log "${log}" does not hold the entry that this consumer committed there, so its position is from another log, as after a restore. ` +
-        `Put the number of the next slot into the key ${textOf(this.#key)}, or delete that key to begin anew`,
+      `${mismatch}, so its position is from another log, as after a restore. ` +
+        `Put the number of the next ${this.#source.unit} into the key ${textOf(this.#key)}, or delete that key to begin anew`,
       'none',
     );
   }
 
-  async #commit(pass: Pass, entry: Entry, effects: TxnRequest, options: CallOptions): Promise<boolean> {
-    const next = entry.slot + 1;
+  async #commit(pass: Pass, entry: Item, effects: TxnRequest, options: CallOptions): Promise<boolean> {
+    const next = this.#source.positionOf(entry) + 1;
     if (next > pass.owed) pass.refused.abort();
     if (pass.refused.signal.aborted || next <= pass.next) return false;
     pass.owed = next;
-    const [key, value] = [this.#key, `${next} ${pass.id}_${markOf(entry)}`];
+    const [key, value] = [this.#key, `${next} ${pass.id}_${this.#source.markOf(entry)}`];
     const request = {
       compare: [compareOf({ key, modRevision: pass.modRevision }), ...effects.compare],
       success: [operationOf({ put: key, value }), ...effects.success],
@@ -227,11 +207,6 @@ const FOR_EVER: CallOptions = { timeoutMs: Infinity };
 /** The revision that wrote the position, if it has this value. */
 function writtenAt(stored: KeyValue | undefined, value: string): bigint | undefined {
   return stored !== undefined && textOf(stored.value) === value ? stored.modRevision : undefined;
-}
-
-/** Tells an entry from all others, also from those of other clusters. */
-function markOf({ client, session, sequence }: Entry): string {
-  return `${client}_${session}_${sequence}`;
 }
 
 /**

@@ -137,10 +137,10 @@ export function readerOf(address: string, { tlsSetting, userAdvice }: Advice): (
     if (status.details.startsWith(TOO_LARGE))
       return new ClientError('INVALID_ARGUMENT', `the request is too large to be sent: ${status.details}`, 'none');
     const error = read(status);
-    const reason = error.reason ?? reasonIn(status.details);
+    const reason = reasonIn(status.details) ?? error.reason;
     const [, said] = /^(?:etcdserver: (?:mvcc: )?|(?=election: |mutex: ))(.*)$/.exec(status.details) ?? [];
     if (said === undefined) return error.because(reason);
-    const advice = (reason === 'user-required' ? userAdvice : undefined) ?? (reason && ADVICE[reason]);
+    const advice = (reason === 'user-required' ? userAdvice : undefined) ?? ADVICE[reason];
     const message = status.get(CAUSE_TRAILER) ?? (advice === undefined ? said : `${said}: ${advice}`);
     const isRefusal = status.get(OUTCOME_TRAILER) === undefined && error.code !== 'UNAVAILABLE';
     return new ClientError(error.code, message, isRefusal ? 'none' : error.outcome, { address, cause: error }).because(

@@ -1,9 +1,9 @@
 /** Leases, locks and elections for programs. */
 import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { CALL, DURATION, bytesOf, checkOptions } from '../arguments.ts';
+import { CALL, CALLBACK, DURATION, SIGNAL, bytesOf, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
-import { streamOf } from '../streams.ts';
+import { linkedTo, streamOf } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import type { StoreClient } from './client.ts';
 import { HeldLease } from './held.ts';
@@ -42,7 +42,18 @@ export async function lockOf(client: StoreClient, given: string | Uint8Array, op
 export function electionOf(client: StoreClient, given: string | Uint8Array, settings: ElectionOptions): Election {
   checkOptions('election', settings, ELECTION);
   const name = keyOf(given, 'name');
-  return {
+  const election: Election = {
+    async run(value, job, options = {}) {
+      checkArgument('the job of run', job, CALLBACK);
+      checkOptions('run', options, { signal: SIGNAL });
+      const { signal } = options;
+      while (signal?.aborted !== true) {
+        const lead = await election.campaign(value, options).catch((error: unknown) => {
+          if (signal?.aborted !== true) throw error;
+        });
+        if (lead === undefined || (await runWhileHeld(lead, job, signal))) return;
+      }
+    },
     async campaign(value, options = {}) {
       checkOptions('campaign', options, CALL);
       const taken = takenError(`leads ${JSON.stringify(textOf(name))}`, options);
@@ -68,6 +79,33 @@ export function electionOf(client: StoreClient, given: string | Uint8Array, sett
       });
     },
   };
+  return election;
+}
+
+/** Resolves with true if the job has ended by itself. The lead is given up only afterwards, so two jobs never overlap. */
+async function runWhileHeld(
+  lead: Held,
+  job: (lead: Held) => unknown,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const over = linkedTo(lead.signal, signal);
+  const held: Held = {
+    ...lead,
+    // Reading the lead's own signal notices a lease that has run out while this process was paused.
+    get signal() {
+      return lead.signal.aborted ? lead.signal : over.signal;
+    },
+  };
+  try {
+    await job(held);
+    return !held.signal.aborted;
+  } catch (error) {
+    if (!held.signal.aborted) throw error;
+    return false;
+  } finally {
+    over.abort();
+    await lead[Symbol.asyncDispose]();
+  }
 }
 
 function heldOf({ lease, key, token }: Acquired): Held {

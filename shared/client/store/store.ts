@@ -2,7 +2,7 @@
 import { Event_EventType } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
-import { BYTES, CALL, FLAG, LEASE, POSITIVE, checkArgument, checkOptions } from '../arguments.ts';
+import { BYTES, CALL, CALLBACK, FLAG, LEASE, POSITIVE, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { CompactedError } from '../errors.ts';
 import { streamOf } from '../streams.ts';
@@ -11,6 +11,7 @@ import type { StoreClient } from './client.ts';
 import { pagesOf } from './keys.ts';
 import { TRANSACTION, keyOf, keyValueOf, requestOf, spanFor } from './requests.ts';
 import type { Change, DeleteOptions, KeyValue, PutOptions, Store, Transaction, WatchOptions } from './types.ts';
+import { update } from './update.ts';
 import { follow } from './watching.ts';
 
 const PUT: Kinds<PutOptions> = { ...CALL, lease: LEASE };
@@ -32,6 +33,11 @@ export function storeOf(client: StoreClient): Store {
       checkOptions('get', options, CALL);
       const [found] = (await read(client, { key: keyOf(key) }, options)).kvs;
       return found && keyValueOf(found);
+    },
+    async update(key, change, options = {}) {
+      checkArgument('the change of update', change, CALLBACK);
+      checkOptions('update', options, CALL);
+      return update(client, keyOf(key), change, options);
     },
     async list(prefix, options = {}) {
       checkOptions('list', options, CALL);

@@ -1,4 +1,5 @@
 /** The store for programs, and what is built on it: leases, locks, elections and consumers. */
+import type { Machine } from '../machine/types.ts';
 import type { CallOptions, Entry, Stream } from '../types.ts';
 
 /** A key with its value. */
@@ -126,6 +127,23 @@ export interface Store {
    * ```
    */
   get(key: string | Uint8Array, options?: CallOptions): Promise<KeyValue | undefined>;
+
+  /**
+   * Changes a JSON value, and resolves with the new one. `change` gets the present value, or undefined, and returns the
+   * next one, or undefined to delete the key. If somebody else writes the key in between, `change` is called again, so
+   * it must have no other effect. The key keeps its lease. As with any write, the outcome is unknown if its learner dies.
+   *
+   * @example
+   * ```js
+   * const stock = await synod.store.update('stock', (stock = { teas: 0 }) => ({ teas: stock.teas + 1 }));
+   * console.log(stock.teas); // 1
+   * ```
+   */
+  update<Value, Next extends Value | undefined = Value>(
+    key: string | Uint8Array,
+    change: (value: Value | undefined) => Next | Promise<Next>,
+    options?: CallOptions,
+  ): Promise<Next>;
 
   /**
    * Reads all keys that begin with a prefix, in the order of their bytes, as they were at one revision. The array has
@@ -308,6 +326,24 @@ export interface Election {
   campaign(value: string | Uint8Array, options?: CallOptions): Promise<Leadership>;
 
   /**
+   * Runs `job` for as long as this candidate leads. The job must end once `lead.signal` is aborted. If the lead was lost,
+   * this campaigns again, and then runs the job anew. It resigns and resolves when the job returns while it still leads,
+   * or when `signal` is aborted and the job has ended. It resigns and rejects if the job throws while it leads.
+   *
+   * @example
+   * ```js
+   * await synod.election('report').run('worker-1', async (lead) => {
+   *   await synod.store.transaction({ if: [lead.held], then: [{ put: 'report', value: 'written' }] });
+   * });
+   * ```
+   */
+  run(
+    value: string | Uint8Array,
+    job: (lead: Held) => unknown,
+    options?: { readonly signal?: AbortSignal },
+  ): Promise<void>;
+
+  /**
    * Resolves with the present leader, or undefined if there is no candidate.
    *
    * @example
@@ -348,6 +384,16 @@ export interface ConsumerOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of `consumer` for the events of a machine. */
+export interface EventConsumerOptions<Definition> {
+  /** The machine whose events it reads. */
+  readonly events: Machine<Definition>;
+  /** The number of the first event, as long as no position is stored. Default 0. */
+  readonly from?: number;
+  /** Ends its loops. */
+  readonly signal?: AbortSignal;
+}
+
 /** The options of `consumer.commit`. */
 export interface CommitOptions extends CallOptions {
   /** Further conditions of the commit. Default: none. */
@@ -361,7 +407,7 @@ export interface CommitOptions extends CallOptions {
  * after that position come again after a crash, so only what a commit does in `then` happens exactly once. `await
  * using` ends its loops.
  */
-export interface Consumer extends AsyncIterable<Entry>, AsyncDisposable {
+export interface Consumer<Item = Entry> extends AsyncIterable<Item>, AsyncDisposable {
   /**
    * Stores the position after an entry of its loop, and does the operations of `then` in the same step. It is repeated
    * safely if a learner dies. The position passes all earlier entries, too, so commit in the order of the loop.
@@ -383,10 +429,10 @@ export interface Consumer extends AsyncIterable<Entry>, AsyncDisposable {
    * }
    * ```
    */
-  commit(entry: Entry, options?: CommitOptions): Promise<boolean>;
+  commit(entry: Item, options?: CommitOptions): Promise<boolean>;
 
   /**
-   * Resolves with the stored position: the slot at which a new loop begins.
+   * Resolves with the stored position: the slot or event at which a new loop begins.
    *
    * @example
    * ```js

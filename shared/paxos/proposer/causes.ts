@@ -57,3 +57,16 @@ export const CODE_OF: Readonly<Record<Cause['kind'], Refused['code']>> = {
   'no-successor': 'FAILED_PRECONDITION',
   'lost-before-move': 'ABORTED',
 };
+
+export const REASON_OF: Readonly<Partial<Record<Cause['kind'], Refused['reason']>>> = {
+  late: 'not-chosen',
+  draining: 'shutting-down',
+  'log-stopped': 'log-stopped',
+  'log-ended': 'log-ended',
+  'too-many-logs': 'too-many-logs',
+  'no-space': 'no-space',
+  'led-elsewhere': 'led-elsewhere',
+  'not-a-decree': 'not-a-decree',
+  'decree-in-led-log': 'not-a-decree',
+  'move-at-follower': 'led-elsewhere',
+};

@@ -102,7 +102,7 @@ export type Verdict =
   | { readonly kind: 'taken'; readonly slot: number; readonly refused: Refused }
   /** Applying it would refuse it. */
   | { readonly kind: 'refused'; readonly refused: Refused }
-  /** Learners could not apply it, so it must not enter a log. */
+  /** It gets no slot: learners could not apply it, or it must be sent again after an earlier value. */
   | { readonly kind: 'invalid'; readonly refused: Refused };
 
 /** A proposal that waits for its answer. */

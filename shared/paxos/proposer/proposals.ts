@@ -2,7 +2,7 @@
  * The proposals that wait for an answer here: how they are admitted, told of their progress, answered and forgotten.
  */
 import type { Answer, Forward, Forwarded, ForwardedProgress, Progress, Refused } from '../peers.ts';
-import { CODE_OF, type Cause } from './causes.ts';
+import { CODE_OF, REASON_OF, type Cause } from './causes.ts';
 import { note, type Context, type Proposal } from './context.ts';
 
 /** Proposals whose progress is reported at the same time; nothing is reported for more of them (R14). */
@@ -94,7 +94,14 @@ export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
 
 export function refusal(ctx: Context, log: string, cause: Cause, leader?: number): Refused {
   const message = ctx.options.explain(log, cause);
-  return { kind: 'refused', code: CODE_OF[cause.kind], message, outcome: 'none', leader };
+  return {
+    kind: 'refused',
+    code: CODE_OF[cause.kind],
+    message,
+    outcome: 'none',
+    reason: REASON_OF[cause.kind],
+    leader,
+  };
 }
 
 /** `leader`: the proposer to try instead. */

@@ -324,7 +324,7 @@ export class Connection implements Carrier {
   }
 
   #endLate(call: Call, message: string, code: number = STATUS.deadlineExceeded): void {
-    this.#sendEnd(call, { code, message, fields: call.isHandled ? [] : this.#hub.refusalFields });
+    this.#sendEnd(call, { code, message, fields: this.#hub.errorFields(code, call.isHandled) });
     this.#requests.cancel(call);
   }
 

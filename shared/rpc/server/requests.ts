@@ -29,8 +29,8 @@ export interface RequestHub {
   readonly admission: Admission;
   /** The tenant for which its connections wait, for memory and for the thread. */
   readonly tenant?: string | undefined;
-  /** What the status of a call says that no handler has seen. */
-  readonly refusalFields: Fields;
+  /** The trailers of a status that the transport makes. `isHandled` is true if a handler has seen the call. */
+  readonly errorFields: (code: number, isHandled: boolean) => Fields;
   /** The status of a request for which there is no memory. */
   readonly overloaded: CallStatus;
   /** Something was refused. `peer` and `why`: its connection ends for that. */
@@ -211,7 +211,7 @@ export class Requests {
 
   /** Ends a call for what its caller sent. If no handler has seen the call, its status also says that it had no effect. */
   #refuse(call: Call, status: CallStatus): void {
-    const fields = [...(status.fields ?? []), ...(call.isHandled ? [] : this.#hub.refusalFields)];
+    const fields = [...(status.fields ?? []), ...this.#hub.errorFields(status.code, call.isHandled)];
     call.fail({ ...status, fields });
   }
 

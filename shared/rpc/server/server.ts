@@ -50,8 +50,8 @@ export interface GrpcServerOptions {
   readonly overloaded?: CallStatus;
   /** Default: nothing is logged. */
   readonly log?: Log;
-  /** What the status of a call says that was refused before a handler saw it. Default: nothing more. */
-  readonly refusalFields?: Fields;
+  /** The trailers of a status that the transport makes. Default: none. */
+  readonly errorFields?: (code: number, isHandled: boolean) => Fields;
   /** A connection was refused or ended, because it went beyond a limit or broke the protocol. */
   readonly onRefused?: (peer: string, why: string, refusal: Refusal) => void;
 }
@@ -94,7 +94,7 @@ export class GrpcServer {
       routes,
       tls,
       members,
-      refusalFields = [],
+      errorFields = () => [],
       onRefused,
       log = NO_LOG,
       admission = Admission.standalone(log),
@@ -113,11 +113,11 @@ export class GrpcServer {
       },
       admission,
       tenant: options.tenant,
-      refusalFields,
+      errorFields,
       overloaded: options.overloaded ?? {
         code: STATUS.resourceExhausted,
         message: 'out of memory',
-        fields: refusalFields,
+        fields: errorFields(STATUS.resourceExhausted, false),
       },
       isMember: (headers) => members === 'only' || members?.(headers) === true,
       expireAt: (at) => this.#expireAt(at),

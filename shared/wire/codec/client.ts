@@ -1,7 +1,9 @@
 /** Checks the requests of clients to ProposerService and LearnerService, with every limit (R15: outcome none). */
+import { SynodError } from '../../base/errors.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { CLIENT_KEY_BYTES, clientIdOf, needsKey } from '../../machine/client-id.ts';
 import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
+import { requestTag, TAG_BYTES } from '../../machine/requests.ts';
 import { isStoreLog } from '../../machine/stores.ts';
 import type { Proposals, ProposeStreamHello } from '../gen/synod/v1/proposer.ts';
 import type { OpenSessionRequest, ProposeRequest } from '../gen/synod/v1/proposer_service.ts';
@@ -35,6 +37,8 @@ export interface ProposeDemand {
   /** Only for decrees: the client that wants to recognise its value, 32 hex digits. */
   readonly client: string | undefined;
   readonly retry: boolean;
+  /** The tag of the caller's request id, if it gave one. */
+  readonly tag?: Uint8Array;
 }
 
 /** Bytes of a payload: the limit for a value, less its envelope. */
@@ -53,6 +57,13 @@ export function readProposeRequest(m: ProposeRequest): ProposeDemand {
   if (decree && protocol === 'multi') refuse('a decree is proposed with BASIC or FAST, not with MULTI');
   if (decree && (m.session !== 0 || m.sequence !== 0) && protocol === 'fast')
     refuse('a decree has no session and no sequence number');
+  if (m.requestId) {
+    if (decree) refuse('a decree takes no request id: it is safe to repeat without one');
+    if (client !== undefined || m.session !== 0 || m.sequence !== 0)
+      refuse('a proposal has either a request id or a client with a session: leave one of them out');
+    const tag = requestTag(m.requestId, payload);
+    return { header, log, protocol, payload, decree, place: undefined, client, retry: false, tag };
+  }
   if (decree) return { header, log, protocol, payload, decree, place: undefined, client, retry: m.retry };
   if (client === undefined) {
     if (m.session !== 0 || m.sequence !== 0 || m.retry)
@@ -118,6 +129,8 @@ export interface ProposalsDemand {
   readonly acknowledged: number;
   readonly retry: boolean;
   readonly progress: boolean;
+  /** The tag of a request for each payload. */
+  readonly tags?: readonly Uint8Array[];
 }
 
 export function readProposals(m: Proposals, log: string): ProposalsDemand {
@@ -129,7 +142,15 @@ export function readProposals(m: Proposals, log: string): ProposalsDemand {
       payload.length > PAYLOAD_BYTES_MAX && payload.length <= STORE_COMMAND_BYTES_MAX && isStoreLog(log);
     if (!isLargeCommand) readPayload(payload);
   }
-  return { firstSequence, payloads: m.payloads, acknowledged, retry: m.retry, progress: m.progress };
+  const demand = { firstSequence, payloads: m.payloads, acknowledged, retry: m.retry, progress: m.progress };
+  return m.requests === undefined ? demand : { ...demand, tags: readTags(m.requests, m.payloads.length, log) };
+}
+
+function readTags(bytes: Uint8Array, count: number, log: string): Uint8Array[] {
+  if (!log.startsWith(MACHINE_LOG_PREFIX))
+    refuse('proposals.requests is for learners: a stream has a session, and needs no request ids');
+  if (bytes.length !== count * TAG_BYTES) refuse(`proposals.requests needs ${TAG_BYTES} bytes for each payload`);
+  return Array.from({ length: count }, (_, at) => bytes.subarray(at * TAG_BYTES, (at + 1) * TAG_BYTES));
 }
 
 /** A log that the caller may propose to: only learners propose to the logs of state machines, because they check each command first. */
@@ -177,9 +198,10 @@ export function readRange(from: number, to: number | undefined): { from: number;
 export function readPayload(payload: Uint8Array): Uint8Array {
   if (payload.length === 0) refuse('the value is empty: at least one byte is needed');
   if (payload.length > PAYLOAD_BYTES_MAX)
-    refuse(
+    throw new SynodError(
+      'INVALID_ARGUMENT',
       `the value has ${payload.length} bytes: the limit is ${PAYLOAD_BYTES_MAX} bytes (1.5 MiB); it is fixed, the same for every cluster, and no setting`,
-    );
+    ).because('value-too-large');
   return payload;
 }
 

@@ -1,4 +1,5 @@
 /** Between proposers: converts domain messages to and from frames of both streams of PeerService, and the unary Finish. */
+import { reasonOf } from '../../base/reasons.ts';
 import { shortened } from '../../base/errors.ts';
 import { assertNever } from '../../base/assert.ts';
 import { copyOf } from '../../base/bytes.ts';
@@ -243,9 +244,12 @@ function writeAnswer(answer: Answer): NonNullable<wire.Forwarded['answer']> {
       return { $case: 'chosen', value: { slot, ballot, entry, leader } };
     }
     case 'refused': {
-      const { message, leader } = answer;
+      const { message, leader, reason, chosenBelow } = answer;
       const outcome = OUTCOMES.indexOf(answer.outcome) as wire.Refused['outcome'];
-      return { $case: 'refused', value: { code: codeNumber(answer.code), message, outcome, leader } };
+      return {
+        $case: 'refused',
+        value: { code: codeNumber(answer.code), message, outcome, leader, reason, chosenBelow },
+      };
     }
     default:
       return assertNever(answer);
@@ -278,6 +282,8 @@ function readRefused(m: wire.Refused): Refused {
     code: codeOf(m.code),
     message: shortened(m.message),
     outcome: readEnum(OUTCOMES, m.outcome, 'refused.outcome'),
+    reason: reasonOf(m.reason),
+    chosenBelow: m.chosenBelow === undefined ? undefined : whole(m.chosenBelow, 'refused.chosen_below'),
     leader: m.leader === undefined ? undefined : member(m.leader, 'refused.leader'),
   };
 }

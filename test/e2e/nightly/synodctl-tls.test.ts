@@ -51,6 +51,7 @@ const MACHINES: readonly Step[] = [
   ['client', 'counter set visits 7', /visits 7/],
   ['client', 'execute counters {"add":"visits"}', /8/],
   ['reader', 'ask counters {"get":"visits"}', /8/],
+  ['reader', 'machine list', /counters +1 .* built in/],
   ['reader', 'counter get visits', /visits 8/],
   ['reader', 'counter list', /visits/],
   ['client', 'counter clear visits', /1 counter removed/],

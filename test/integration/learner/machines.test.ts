@@ -287,7 +287,7 @@ test('a module gets commands and questions in memory of their own, which holds n
   const machines = join(cluster.folder, 'sizes.mjs');
   const say = '(bytes) => { throw new Error(`${bytes.length} of ${bytes.buffer.byteLength} bytes`); }';
   writeFileSync(machines, `export const machines = { sizes: { check: ${say}, apply: (c) => c, read: ${say} } };`);
-  const sizes = (await loadMachines(machines)).get('sizes')!;
+  const sizes = (await loadMachines(machines)).machines.get('sizes')!;
   const shared = new Uint8Array(100).subarray(10, 13);
   const replica = await Replica.open(new LmdbDisk({ folder: join(cluster.folder, 'sizes') }), {
     identity: learner.replica.identity,

@@ -45,7 +45,7 @@ function run(afterwards: string): { status: number | null; stdout: string } {
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
     const lifecycle = new Lifecycle({ log, graceMs: 1, leave: () => undefined });
     lifecycle.install();
-    const machine = (await loadMachines(process.argv[1])).get('careless');
+    const machine = (await loadMachines(process.argv[1])).machines.get('careless');
     machine.check();
     machine.read();
     for (const _pause of machine.apply()) await null;

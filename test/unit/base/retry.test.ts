@@ -40,7 +40,7 @@ test('no attempt begins after the deadline, or within the reserve before it', as
 test.each([
   ['none', 'none', 2, 'log-stopped'],
   ['repeatable', 'unknown', 2, 'log-stopped'],
-  ['once', 'unknown', 1, undefined],
+  ['once', 'unknown', 1, 'unavailable'],
 ] as const)('after a lost attempt, a call with effect %s has outcome %s', async (effect, outcome, attempts, reason) => {
   const { end, times } = await run([LOST, REFUSED], { effect });
   expect(end).toMatchObject({ outcome, reason });

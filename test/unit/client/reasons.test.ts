@@ -18,7 +18,7 @@ test('a reason travels to the caller, also in an error that wraps it, unless it 
   const wrapped = new SynodError('UNAVAILABLE', 'other words', 'none', stopped);
   const own = new SynodError('UNAVAILABLE', 'no proposer').because('connection-refused');
   const reasons = [stopped, wrapped, own].map((error) => errorReader('a:1')(received(error)).reason);
-  expect(reasons).toEqual(['log-stopped', 'log-stopped', undefined]);
+  expect(reasons).toEqual(['log-stopped', 'log-stopped', 'unavailable']);
 });
 
 test.each([
@@ -35,11 +35,14 @@ test.each([
   ['user name is empty', 'user-required'],
   ['invalid auth token', 'token-expired'],
   ['permission denied', 'permission-denied'],
-  ['key not found', undefined],
 ])('"%s" of a store has the reason %s, in a status and at the end of a watch', (text, reason) => {
   const refusal = new Refusal(text as Refusal['text']);
   expect(readerOf('a:1', {})(received(refusal)).reason).toBe(reason);
   expect(endedWatchError(`rpc error: code = Unknown desc = ${refusal.message}`).reason).toBe(reason);
+});
+
+test('a sentence without a reason of its own has that of its code', () => {
+  expect(readerOf('a:1', {})(received(new Refusal('key not found'))).reason).toBe('invalid-request');
 });
 
 const SOURCES = ['shared', 'services/learner', 'services/proposer']

@@ -294,7 +294,7 @@ describe('a session table', () => {
     for (let cut = 0; cut < bytes.length; cut++)
       expect(() => Sessions.import(bytes.subarray(0, cut))).toThrow(/a session table/);
     expect(() => Sessions.import(Uint8Array.of(9))).toThrow(/format 9/);
-    expect(() => Sessions.import(Uint8Array.from([...bytes, 0]))).toThrow(/goes on after/);
+    expect(() => Sessions.import(Uint8Array.from([...bytes, 0]))).toThrow(/in the middle of a request id/);
   });
 });
 
@@ -447,7 +447,7 @@ describe('over any log', () => {
 test('a table in which more numbers took effect than it has slots is refused (R14)', () => {
   // Three slots, and one session that was last used in slot 2.
   const tableWith = (count: number): Uint8Array =>
-    Uint8Array.of(3, 3, 0, 1, ...new Uint8Array(16), 2, 2, 0, count, ...new Uint8Array(6 * count).fill(1));
+    Uint8Array.of(4, 3, 0, 1, ...new Uint8Array(16), 2, 2, 0, count, ...new Uint8Array(6 * count + 1).fill(1));
   expect(Sessions.import(tableWith(2)).size).toBe(1);
   expect(() => Sessions.import(tableWith(4))).toThrow('4 numbers that took effect in only 3 slots');
 });

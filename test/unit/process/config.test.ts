@@ -367,7 +367,6 @@ describe('the settings of every role', () => {
     expect(plain.kind === 'config' && plain.config).toMatchObject({
       quorum: 'majority',
       'call.deadline': 5000,
-      reflection: false,
     });
   });
 });

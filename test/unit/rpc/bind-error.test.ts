@@ -7,10 +7,10 @@ import { bindError } from '../../../shared/rpc/bind-error.ts';
 test.each([
   ['getaddrinfo', 'EAI_AGAIN', 'UNAVAILABLE', 'address-missing'],
   ['getaddrinfo', 'ENOTFOUND', 'UNAVAILABLE', 'address-missing'],
-  ['listen', 'EADDRINUSE', 'UNAVAILABLE', undefined],
-  ['listen', 'EMFILE', 'RESOURCE_EXHAUSTED', undefined],
+  ['listen', 'EADDRINUSE', 'UNAVAILABLE', 'unavailable'],
+  ['listen', 'EMFILE', 'RESOURCE_EXHAUSTED', 'overloaded'],
   // The control: only a person can repair this.
-  ['listen', 'EACCES', 'FAILED_PRECONDITION', undefined],
+  ['listen', 'EACCES', 'FAILED_PRECONDITION', 'wrong-state'],
 ])('%s %s is %s', (syscall, errno, code, reason) => {
   const error = Object.assign(new Error('it failed'), { syscall, code: errno });
   expect(bindError(error, 'a.example:80', '--listen')).toMatchObject({ code, reason });

@@ -155,7 +155,7 @@ describe('statuses', () => {
     expect(statusOf(new TypeError('x is undefined at /home/…'))).toEqual({
       code: 13,
       details: 'internal error',
-      trailers: { [OUTCOME_TRAILER]: 'unknown' },
+      trailers: { [OUTCOME_TRAILER]: 'unknown', 'synod-reason': 'internal' },
     });
     expect(statusOf(new InvariantError('R2: two values')).details).toBe('a broken invariant stopped this process');
   });

@@ -79,7 +79,10 @@ test('messages in several frames leave nothing behind in the budget', () => {
 
 test('a refusal of what cannot be a request says that it had no effect', async () => {
   const { hub } = serve();
-  const caller = FakeCaller.greeted({ ...hub, refusalFields: [['outcome', 'none']] });
+  const caller = FakeCaller.greeted({
+    ...hub,
+    errorFields: (_, isHandled) => (isHandled ? [] : [['outcome', 'none']]),
+  });
   const compressed = framed(Buffer.from('x'));
   compressed[0] = 1;
   caller.send(call(1, '/t/One'), frame(FRAME.data, FLAG.endStream, 1, compressed));

@@ -96,6 +96,11 @@ export interface ExecuteRequest {
   machine: string;
   /** What the state machine understands as a command. */
   command: Uint8Array;
+  /**
+   * Up to 256 bytes, such as a UUID. For at least five minutes, the same id and command give the same slot and result at every
+   * learner, and another command is refused. A retry gets a result of more than 4,096 bytes as the error `result-not-kept`.
+   */
+  requestId?: string | undefined;
 }
 
 export interface ExecuteResponse {
@@ -198,8 +203,20 @@ export interface LearnerServiceStatusResponse {
   members?:
     | MemberList
     | undefined;
+  /** Its state machines, with those that are built in. */
+  machines: MachineStatus[];
+  /** The SHA-256 of the file that the setting `machines` names, in hex digits. Empty: it has no such file. */
+  moduleHash: string;
   /** `synod backup` or an operator has recorded that the cluster is meant to have a backup. */
   backupExpected: boolean;
+}
+
+export interface MachineStatus {
+  name: string;
+  /** The version that this learner has. */
+  version: number;
+  /** The version that all learners have, as far as this one knows. Commands are checked against it. */
+  versionInUse: number;
 }
 
 export interface ReportBackupRequest {
@@ -802,7 +819,7 @@ export const EndResponse: MessageFns<EndResponse> = {
 };
 
 function createBaseExecuteRequest(): ExecuteRequest {
-  return { header: undefined, machine: "", command: new Uint8Array(0) };
+  return { header: undefined, machine: "", command: new Uint8Array(0), requestId: undefined };
 }
 
 export const ExecuteRequest: MessageFns<ExecuteRequest> = {
@@ -815,6 +832,9 @@ export const ExecuteRequest: MessageFns<ExecuteRequest> = {
     }
     if (message.command.length !== 0) {
       writer.uint32(26).bytes(message.command);
+    }
+    if (message.requestId !== undefined) {
+      writer.uint32(34).string(message.requestId);
     }
     return writer;
   },
@@ -854,6 +874,14 @@ export const ExecuteRequest: MessageFns<ExecuteRequest> = {
             }
 
             message.command = reader.bytes();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.requestId = reader.string();
             continue;
           }
         }
@@ -1281,6 +1309,8 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     proposers: [],
     group: "",
     members: undefined,
+    machines: [],
+    moduleHash: "",
     backupExpected: false,
   };
 }
@@ -1358,6 +1388,12 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     if (message.members !== undefined) {
       MemberList.encode(message.members, writer.uint32(202).fork()).join();
+    }
+    for (const v of message.machines) {
+      MachineStatus.encode(v!, writer.uint32(210).fork()).join();
+    }
+    if (message.moduleHash !== "") {
+      writer.uint32(218).string(message.moduleHash);
     }
     if (message.backupExpected !== false) {
       writer.uint32(240).bool(message.backupExpected);
@@ -1570,12 +1606,96 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             message.members = MemberList.decode(reader, reader.uint32());
             continue;
           }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.machines.push(MachineStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.moduleHash = reader.string();
+            continue;
+          }
           case 30: {
             if (tag !== 240) {
               break;
             }
 
             message.backupExpected = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMachineStatus(): MachineStatus {
+  return { name: "", version: 0, versionInUse: 0 };
+}
+
+export const MachineStatus: MessageFns<MachineStatus> = {
+  encode(message: MachineStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint32(message.version);
+    }
+    if (message.versionInUse !== 0) {
+      writer.uint32(24).uint32(message.versionInUse);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MachineStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMachineStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.version = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.versionInUse = reader.uint32();
             continue;
           }
         }

@@ -121,7 +121,15 @@ export interface Refused {
   message: string;
   outcome: Outcome;
   /** The proposer to try instead, if one is known. */
-  leader?: number | undefined;
+  leader?:
+    | number
+    | undefined;
+  /** As in the trailer `synod-reason`. Absent: the general reason of the code. */
+  reason?:
+    | string
+    | undefined;
+  /** If the log has no room for a request id: all slots below this one are chosen. */
+  chosenBelow?: number | undefined;
 }
 
 /** Asks the receiver to complete the slots of [from, to): they have votes, but no proposer seems to complete them. */
@@ -907,7 +915,7 @@ export const Chosen: MessageFns<Chosen> = {
 };
 
 function createBaseRefused(): Refused {
-  return { code: 0, message: "", outcome: 0, leader: undefined };
+  return { code: 0, message: "", outcome: 0, leader: undefined, reason: undefined, chosenBelow: undefined };
 }
 
 export const Refused: MessageFns<Refused> = {
@@ -923,6 +931,12 @@ export const Refused: MessageFns<Refused> = {
     }
     if (message.leader !== undefined) {
       writer.uint32(32).uint32(message.leader);
+    }
+    if (message.reason !== undefined) {
+      writer.uint32(42).string(message.reason);
+    }
+    if (message.chosenBelow !== undefined) {
+      writer.uint32(48).uint64(message.chosenBelow);
     }
     return writer;
   },
@@ -970,6 +984,22 @@ export const Refused: MessageFns<Refused> = {
             }
 
             message.leader = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.chosenBelow = longToNumber(reader.uint64());
             continue;
           }
         }

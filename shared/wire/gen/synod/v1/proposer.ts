@@ -106,7 +106,14 @@ export interface ProposeStreamHello {
   /** The client's key, as in ProposeRequest. Empty: the proposer generates a key and opens a session for it. */
   client: Uint8Array;
   /** The session to continue. 0 with a client: the proposer opens one. */
-  session?: number | undefined;
+  session?:
+    | number
+    | undefined;
+  /**
+   * If this hello opens the session: a number takes effect only after all lower ones have, or are acknowledged. One that comes too
+   * early, as after a change of leader, is refused with ABORTED and the reason "out-of-order". Send it again after the earlier ones.
+   */
+  ordered?: boolean | undefined;
 }
 
 export interface ProposeStreamWelcome {
@@ -133,6 +140,8 @@ export interface Proposals {
   retry: boolean;
   /** Report the progress of each proposal. */
   progress: boolean;
+  /** Only from learners: for each payload, the 24 bytes of `request` in its Entry. */
+  requests?: Uint8Array | undefined;
 }
 
 /** The proposals [first_sequence, first_sequence + count) were chosen at the slots [first_slot, first_slot + count). */
@@ -155,6 +164,8 @@ export interface ProposalsRefused {
   outcome: Outcome;
   /** host:port of the proposer to try instead. */
   leader: string;
+  /** As in the trailer `synod-reason`. */
+  reason?: string | undefined;
 }
 
 export interface Progress {
@@ -194,7 +205,7 @@ export interface ProposerLog {
 }
 
 function createBaseProposeStreamHello(): ProposeStreamHello {
-  return { header: undefined, log: "", protocol: 0, client: new Uint8Array(0), session: undefined };
+  return { header: undefined, log: "", protocol: 0, client: new Uint8Array(0), session: undefined, ordered: undefined };
 }
 
 export const ProposeStreamHello: MessageFns<ProposeStreamHello> = {
@@ -213,6 +224,9 @@ export const ProposeStreamHello: MessageFns<ProposeStreamHello> = {
     }
     if (message.session !== undefined) {
       writer.uint32(40).uint64(message.session);
+    }
+    if (message.ordered !== undefined) {
+      writer.uint32(48).bool(message.ordered);
     }
     return writer;
   },
@@ -268,6 +282,14 @@ export const ProposeStreamHello: MessageFns<ProposeStreamHello> = {
             }
 
             message.session = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.ordered = reader.bool();
             continue;
           }
         }
@@ -374,7 +396,7 @@ export const ProposeStreamWelcome: MessageFns<ProposeStreamWelcome> = {
 };
 
 function createBaseProposals(): Proposals {
-  return { firstSequence: 0, payloads: [], acknowledged: 0, retry: false, progress: false };
+  return { firstSequence: 0, payloads: [], acknowledged: 0, retry: false, progress: false, requests: undefined };
 }
 
 export const Proposals: MessageFns<Proposals> = {
@@ -393,6 +415,9 @@ export const Proposals: MessageFns<Proposals> = {
     }
     if (message.progress !== false) {
       writer.uint32(40).bool(message.progress);
+    }
+    if (message.requests !== undefined) {
+      writer.uint32(50).bytes(message.requests);
     }
     return writer;
   },
@@ -448,6 +473,14 @@ export const Proposals: MessageFns<Proposals> = {
             }
 
             message.progress = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.requests = reader.bytes();
             continue;
           }
         }
@@ -554,7 +587,7 @@ export const ProposalsChosen: MessageFns<ProposalsChosen> = {
 };
 
 function createBaseProposalsRefused(): ProposalsRefused {
-  return { firstSequence: 0, count: 0, code: 0, message: "", outcome: 0, leader: "" };
+  return { firstSequence: 0, count: 0, code: 0, message: "", outcome: 0, leader: "", reason: undefined };
 }
 
 export const ProposalsRefused: MessageFns<ProposalsRefused> = {
@@ -576,6 +609,9 @@ export const ProposalsRefused: MessageFns<ProposalsRefused> = {
     }
     if (message.leader !== "") {
       writer.uint32(50).string(message.leader);
+    }
+    if (message.reason !== undefined) {
+      writer.uint32(58).string(message.reason);
     }
     return writer;
   },
@@ -639,6 +675,14 @@ export const ProposalsRefused: MessageFns<ProposalsRefused> = {
             }
 
             message.leader = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.reason = reader.string();
             continue;
           }
         }

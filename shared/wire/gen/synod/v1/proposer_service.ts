@@ -59,6 +59,11 @@ export interface ProposeRequest {
   retry: boolean;
   /** FAST: propose a decree, that is, the value of slot 0. BASIC always does. Such a proposal has no session and no sequence. */
   decree: boolean;
+  /**
+   * Up to 256 bytes, such as a UUID. For at least five minutes, the same id and payload give the same slot of this log at every
+   * proposer, and another payload is refused. It takes the place of `client`, `session` and `sequence`. A decree needs none.
+   */
+  requestId?: string | undefined;
 }
 
 export interface ProposeResponse {
@@ -129,6 +134,8 @@ export interface OpenSessionRequest {
   client: Uint8Array;
   /** FAST: open the session in the same way as the following proposals, so that the first of them needs no leader. Absent: MULTI. */
   protocol: Protocol;
+  /** As in ProposeStreamHello. The first opening of a session decides. */
+  ordered?: boolean | undefined;
 }
 
 export interface OpenSessionResponse {
@@ -278,6 +285,7 @@ function createBaseProposeRequest(): ProposeRequest {
     acknowledged: 0,
     retry: false,
     decree: false,
+    requestId: undefined,
   };
 }
 
@@ -312,6 +320,9 @@ export const ProposeRequest: MessageFns<ProposeRequest> = {
     }
     if (message.decree !== false) {
       writer.uint32(80).bool(message.decree);
+    }
+    if (message.requestId !== undefined) {
+      writer.uint32(90).string(message.requestId);
     }
     return writer;
   },
@@ -407,6 +418,14 @@ export const ProposeRequest: MessageFns<ProposeRequest> = {
             }
 
             message.decree = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.requestId = reader.string();
             continue;
           }
         }
@@ -842,7 +861,7 @@ export const ProposeStreamResponse: MessageFns<ProposeStreamResponse> = {
 };
 
 function createBaseOpenSessionRequest(): OpenSessionRequest {
-  return { header: undefined, log: "", client: new Uint8Array(0), protocol: 0 };
+  return { header: undefined, log: "", client: new Uint8Array(0), protocol: 0, ordered: undefined };
 }
 
 export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
@@ -858,6 +877,9 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
     }
     if (message.protocol !== 0) {
       writer.uint32(32).int32(message.protocol);
+    }
+    if (message.ordered !== undefined) {
+      writer.uint32(40).bool(message.ordered);
     }
     return writer;
   },
@@ -905,6 +927,14 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
             }
 
             message.protocol = reader.int32() as any;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.ordered = reader.bool();
             continue;
           }
         }

@@ -32,6 +32,10 @@ export const EntryKind = {
    * get it as OPEN_SESSION.
    */
   ENTRY_KIND_OPEN_SESSION_V3: 6,
+  /** ENTRY_KIND_OPEN_ORDERED_SESSION - The same for a session whose commands take effect only in the order of their numbers. Readers of the log get it as OPEN_SESSION. */
+  ENTRY_KIND_OPEN_ORDERED_SESSION: 7,
+  /** ENTRY_KIND_REQUEST - A COMMAND with a request id. It takes effect once for that id, in whichever session it comes. Readers of the log get it as COMMAND. */
+  ENTRY_KIND_REQUEST: 8,
 } as const;
 
 export type EntryKind = typeof EntryKind[keyof typeof EntryKind];
@@ -44,6 +48,8 @@ export namespace EntryKind {
   export type ENTRY_KIND_DECREE = typeof EntryKind.ENTRY_KIND_DECREE;
   export type ENTRY_KIND_OPEN_MACHINE_SESSION = typeof EntryKind.ENTRY_KIND_OPEN_MACHINE_SESSION;
   export type ENTRY_KIND_OPEN_SESSION_V3 = typeof EntryKind.ENTRY_KIND_OPEN_SESSION_V3;
+  export type ENTRY_KIND_OPEN_ORDERED_SESSION = typeof EntryKind.ENTRY_KIND_OPEN_ORDERED_SESSION;
+  export type ENTRY_KIND_REQUEST = typeof EntryKind.ENTRY_KIND_REQUEST;
 }
 
 /** Values of consecutive slots. Acceptors store and forward exactly this encoding. */
@@ -68,6 +74,10 @@ export interface Entry {
   acknowledged: number;
   /** The client's data. Synod does not interpret it. */
   payload: Uint8Array;
+  /** REQUEST: bytes 0 to 15 of the SHA-256 of the request id, and bytes 16 to 23 of the SHA-256 of the value as the caller sent it. */
+  request: Uint8Array;
+  /** REQUEST: the request ids in all slots below this one have expired. */
+  forgetBelow: number;
 }
 
 function createBaseValues(): Values {
@@ -117,7 +127,16 @@ export const Values: MessageFns<Values> = {
 };
 
 function createBaseEntry(): Entry {
-  return { kind: 0, client: new Uint8Array(0), session: 0, sequence: 0, acknowledged: 0, payload: new Uint8Array(0) };
+  return {
+    kind: 0,
+    client: new Uint8Array(0),
+    session: 0,
+    sequence: 0,
+    acknowledged: 0,
+    payload: new Uint8Array(0),
+    request: new Uint8Array(0),
+    forgetBelow: 0,
+  };
 }
 
 export const Entry: MessageFns<Entry> = {
@@ -139,6 +158,12 @@ export const Entry: MessageFns<Entry> = {
     }
     if (message.payload.length !== 0) {
       writer.uint32(50).bytes(message.payload);
+    }
+    if (message.request.length !== 0) {
+      writer.uint32(58).bytes(message.request);
+    }
+    if (message.forgetBelow !== 0) {
+      writer.uint32(64).uint64(message.forgetBelow);
     }
     return writer;
   },
@@ -202,6 +227,22 @@ export const Entry: MessageFns<Entry> = {
             }
 
             message.payload = reader.bytes();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.request = reader.bytes();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.forgetBelow = longToNumber(reader.uint64());
             continue;
           }
         }

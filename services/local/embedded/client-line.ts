@@ -1,0 +1,39 @@
+/** The line between one client and a test cluster. While it is cut, the client's calls fail as if the members were gone. */
+import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
+import type { Interceptor, NextCall } from '@grpc/grpc-js';
+import { FAILED } from '../../../shared/rpc/call-error.ts';
+
+export class ClientLine {
+  #isCut = false;
+  readonly #calls = new Set<ReturnType<NextCall>>();
+
+  readonly interceptor: Interceptor = (options, nextCall) => {
+    const call = nextCall(options);
+    return new InterceptingCall(call, {
+      start: (metadata, listener, next) => {
+        if (this.#isCut) {
+          // A call that is never started sends nothing, and has no listener of its own yet.
+          call.cancelWithStatus(status.UNAVAILABLE, FAILED.cut.details);
+          const ended = { code: status.UNAVAILABLE, details: FAILED.cut.details, metadata: new Metadata() };
+          return void setImmediate(() => listener.onReceiveStatus(ended));
+        }
+        this.#calls.add(call);
+        next(metadata, {
+          onReceiveStatus: (received, pass) => {
+            this.#calls.delete(call);
+            pass(received);
+          },
+        });
+      },
+    });
+  };
+
+  cut(): void {
+    this.#isCut = true;
+    for (const call of this.#calls) call.cancelWithStatus(status.UNAVAILABLE, FAILED.dropped.details);
+  }
+
+  heal(): void {
+    this.#isCut = false;
+  }
+}

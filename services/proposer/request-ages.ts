@@ -1,0 +1,45 @@
+/** Tells which request ids of a log are old enough to be forgotten. It needs only this process's own steady clock. */
+import { BoundedMap } from '../../shared/base/bounded-map.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import type { Answer } from '../../shared/paxos/peers.ts';
+
+/** All slots below this one were chosen at that time. */
+interface Mark {
+  readonly below: number;
+  readonly at: number;
+}
+
+const MARKS_PER_LIFETIME = 30;
+/** If the marks of a log are evicted, its ids only last longer. */
+const LOGS_MAX = 10_000;
+
+export class RequestAges {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #lifetimeMs: number;
+  readonly #marks = new BoundedMap<string, Mark[]>(LOGS_MAX);
+
+  constructor(clock: Pick<Clock, 'now'>, lifetimeMs: number) {
+    this.#clock = clock;
+    this.#lifetimeMs = lifetimeMs;
+  }
+
+  /** The ids in all slots below the result have had their lifetime. */
+  expiredBelow(log: string): number {
+    const marks = this.#marks.get(log) ?? [];
+    const last = marks.findLastIndex(({ at }) => this.#clock.now() - at >= this.#lifetimeMs);
+    if (last < 0) return 0;
+    marks.splice(0, last);
+    return (marks[0] as Mark).below;
+  }
+
+  /** Takes the answer to a proposal with a request id. A refusal counts too, or a log that is full would stay so. */
+  note(log: string, answer: Answer): void {
+    const below = answer.kind === 'chosen' ? answer.slot + 1 : answer.chosenBelow;
+    if (below === undefined) return;
+    const marks = this.#marks.get(log) ?? [];
+    const [last, at] = [marks.at(-1), this.#clock.now()];
+    if (last === undefined) this.#marks.set(log, marks);
+    else if (below <= last.below || at - last.at < this.#lifetimeMs / MARKS_PER_LIFETIME) return;
+    marks.push({ below, at });
+  }
+}

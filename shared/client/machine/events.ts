@@ -1,0 +1,56 @@
+/** The events of a typed machine are rows beside its tables, so they are copied, compared and backed up with them. */
+import { decodeJson, encodeJson, encodeText } from '../../machine/json.ts';
+import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
+import type { Emitted } from './types.ts';
+import { BadValue, encodeValue } from './values.ts';
+
+/** The name of the query for events, and the start of their keys. No table or query of a user can have it. */
+export const EVENTS = '$events';
+/** A page ends once it has this many bytes, and no event is larger, so that every page fits an answer. */
+const BYTES_MAX = 1024 * 1024;
+const PAGE_EVENTS = 1_000;
+
+/** The events from `first` up to `next` are kept. */
+interface Kept {
+  readonly first: number;
+  readonly next: number;
+}
+
+export interface EventPage<Event = unknown> extends Kept {
+  readonly events: readonly Emitted<Event>[];
+}
+
+const KEPT_KEY = encodeText(EVENTS);
+
+function eventKey(number: number): Uint8Array {
+  return encodeText(`${EVENTS}/${String(number).padStart(16, '0')}`);
+}
+
+function readKept(rows: ReadableRows): Kept {
+  const row = rows.get(KEPT_KEY);
+  return row === undefined ? { first: 0, next: 0 } : (decodeJson(row) as Kept);
+}
+
+export function appendEvent(rows: WritableRows, event: unknown, time: number, keep: number): void {
+  const { first, next } = readKept(rows);
+  const row = encodeValue({ number: next, time, event }, 'an event');
+  if (row.length > BYTES_MAX) throw new BadValue(`an event has ${row.length} bytes; the limit is ${BYTES_MAX}`);
+  rows.set(eventKey(next), row);
+  // After `keep` was lowered, the surplus goes little by little, so that no command takes long.
+  const kept = Math.max(first, Math.min(first + 2, next + 1 - keep));
+  for (let number = first; number < kept; number++) rows.delete(eventKey(number));
+  rows.set(KEPT_KEY, encodeJson({ first: kept, next: next + 1 } satisfies Kept));
+}
+
+/** The page has no events if `from` is not kept. */
+export function readEvents(rows: ReadableRows, from: unknown): EventPage {
+  if (!Number.isSafeInteger(from)) throw new BadValue(`${EVENTS} takes the number of the first event`);
+  const kept = readKept(rows);
+  const events: Emitted<unknown>[] = [];
+  if ((from as number) < kept.first) return { ...kept, events };
+  let bytes = 0;
+  for (const { value } of rows.range(eventKey(from as number), eventKey(kept.next)))
+    if (events.push(decodeJson(value) as Emitted<unknown>) === PAGE_EVENTS || (bytes += value.length) >= BYTES_MAX)
+      break;
+  return { ...kept, events };
+}

@@ -1,0 +1,42 @@
+/** The methods of a typed machine, for a client of a cluster and for `testMachine`. */
+import { decodeJson } from '../../machine/json.ts';
+import { ClientError } from '../../rpc/call-error.ts';
+import type { CallOptions, RequestOptions } from '../types.ts';
+import type { AnyDefinition, Machine, MachineClient } from './types.ts';
+import { BadValue, encodeValue } from './values.ts';
+import type { Reply } from './values.ts';
+
+export interface MachineCalls {
+  execute(command: Uint8Array, options: RequestOptions): Promise<Uint8Array>;
+  ask(question: Uint8Array, options: CallOptions): Promise<Uint8Array>;
+}
+
+/** Throws a TypeError unless `defineMachine` has made the machine. */
+export function definitionOf(machine: Machine<unknown>): AnyDefinition {
+  const { definition } = Object(machine) as { definition?: AnyDefinition };
+  if (definition === undefined) throw new TypeError('a machine must be the result of defineMachine');
+  return definition;
+}
+
+export function methodsOf<Definition>(machine: Machine<Definition>, calls: MachineCalls): MachineClient<Definition> {
+  const { commands, queries = {} } = definitionOf(machine);
+  const method =
+    (name: string, call: keyof MachineCalls) =>
+    async (input: unknown = null, options: RequestOptions = {}): Promise<unknown> => {
+      const reply = decodeJson(await calls[call](encodeCall(name, input), options)) as Reply;
+      if ('refused' in reply) throw new ClientError('FAILED_PRECONDITION', reply.refused, 'none').because('refused');
+      return reply.result;
+    };
+  return Object.fromEntries([
+    ...Object.keys(commands).map((name) => [name, method(name, 'execute')]),
+    ...Object.keys(queries).map((name) => [name, method(name, 'ask')]),
+  ]) as MachineClient<Definition>;
+}
+
+function encodeCall(name: string, input: unknown): Uint8Array {
+  try {
+    return encodeValue({ [name]: input }, `the input of ${name}`);
+  } catch (error) {
+    throw error instanceof BadValue ? new TypeError(error.message) : error;
+  }
+}

@@ -1,0 +1,45 @@
+/** The values of a typed machine are JSON that fits a schema. */
+import { encodeText } from '../../machine/json.ts';
+import type { Schema } from './types.ts';
+
+/** A value cannot be used. Every learner finds the same, so this may refuse a command. */
+export class BadValue extends Error {
+  /** A learner gives the errors with this code to the caller as the caller's own mistake. */
+  readonly code = 'INVALID_ARGUMENT';
+}
+
+/** What the learner answers to a command or a query. */
+export type Reply = { readonly result?: unknown } | { readonly refused: string };
+
+/** Throws BadValue for what JSON would silently change, such as a Date, a Map or NaN. `what` names the value. */
+export function encodeValue(value: unknown, what: string): Uint8Array {
+  function requirePlain(this: Record<string, unknown>, key: string): unknown {
+    const given = this[key];
+    if (isPlain(given) || (given === undefined && !Array.isArray(this))) return given;
+    const kind = typeof given === 'number' ? given : Object.prototype.toString.call(given).slice(8, -1);
+    throw new BadValue(`${what} must be JSON, and holds ${kind}${key === '' ? '' : ` at ${JSON.stringify(key)}`}`);
+  }
+  if (value === undefined) throw new BadValue(`${what} must be JSON, and is undefined`);
+  return encodeText(JSON.stringify(value, requirePlain));
+}
+
+function isPlain(value: unknown): boolean {
+  if (typeof value !== 'object') return ['string', 'boolean'].includes(typeof value) || Number.isFinite(value);
+  if (value === null || Array.isArray(value)) return true;
+  // An object of another realm, as under Jest, has another `Object.prototype`.
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+/** The output of the schema for this value. Throws BadValue with the first issue. */
+export function validate(schema: Schema, value: unknown, what: string): unknown {
+  const outcome = schema['~standard'].validate(value);
+  if ('then' in outcome) {
+    outcome.catch(() => undefined);
+    throw new BadValue(`the schema of ${what} is asynchronous, and a state machine cannot wait`);
+  }
+  if (outcome.issues === undefined) return outcome.value;
+  const [{ message, path = [] } = { message: 'it does not fit its schema' }] = outcome.issues;
+  const place = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment)).join('.');
+  throw new BadValue(`${what} is not valid${place === '' ? '' : ` at ${place}`}: ${message}`);
+}

@@ -1,0 +1,48 @@
+/** Reads, changes and writes a JSON value, and begins again if somebody else has written it in between. */
+import { messageOf } from '../../base/errors.ts';
+import { sleep } from '../../base/retry.ts';
+import { decodeSoundText } from '../../base/text.ts';
+import { realClock } from '../../process/clock.ts';
+import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
+import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { ClientError } from '../errors.ts';
+import { encodeValue } from '../machine/values.ts';
+import { callBackoff } from '../retry.ts';
+import type { CallOptions } from '../types.ts';
+import type { StoreClient } from './client.ts';
+import { requestOf, textOf } from './requests.ts';
+
+export async function update<Value, Next extends Value | undefined>(
+  client: StoreClient,
+  key: Uint8Array,
+  change: (value: Value | undefined) => Next | Promise<Next>,
+  options: CallOptions,
+): Promise<Next> {
+  const timeoutMs = options.timeoutMs ?? client.timeoutMs;
+  const end = realClock.now() + timeoutMs;
+  const left = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, end - realClock.now()) });
+  const backoff = callBackoff();
+  for (let tries = 1; ; tries++) {
+    const { kvs } = await client.ask(KVService.range, RangeRequest.fromPartial({ key }), { ...left(), effect: 'none' });
+    const [stored] = kvs;
+    const next = await change(stored && (parse(stored) as Value));
+    const lease = stored === undefined || stored.lease === 0n ? undefined : stored.lease.toString(16);
+    const write = next === undefined ? { delete: key } : { put: key, value: encodeValue(next, 'the value'), lease };
+    const request = requestOf({ if: [{ key, modRevision: Number(stored?.modRevision ?? 0n) }], then: [write] });
+    if ((await client.ask(KVService.txn, request, { ...left(), effect: 'once' })).succeeded) return next;
+    const waitMs = backoff.next();
+    if (realClock.now() + waitMs >= end) {
+      const message = `others wrote the key ${textOf(key)} first in all ${tries} tries within ${timeoutMs} ms (timeoutMs)`;
+      throw new ClientError('ABORTED', message, 'none');
+    }
+    await sleep(realClock, waitMs, options.signal);
+  }
+}
+
+function parse({ key, value }: KeyValue): unknown {
+  try {
+    return JSON.parse(decodeSoundText(value));
+  } catch (error) {
+    throw new ClientError('FAILED_PRECONDITION', `the key ${textOf(key)} holds no JSON: ${messageOf(error)}`, 'none');
+  }
+}
