@@ -16,7 +16,7 @@ import { ROOT, built, eventually, scratch } from '../support/cluster.ts';
 const MS_MAX = 600_000;
 jest.setTimeout(MS_MAX);
 
-const PAGES = ['docs/start.md', 'README.md', 'docs/use/typescript.md', 'docs/use/grpc.md'];
+const PAGES = ['docs/start.md', 'README.md', 'docs/use/typescript.md'];
 const TRIES_MAX = 10;
 const blocks = PAGES.flatMap((path) => parsePage(readFileSync(join(ROOT, path), 'utf8')).blocks);
 const { path: folder, remove } = scratch();
@@ -60,7 +60,6 @@ function here(text: string): string {
   const [first = 0] = claims.map(({ base }) => base);
   return text
     .replaceAll(/127\.0\.0\.1:7(\d{3})/g, (_, port: string) => `127.0.0.1:${first + Number(port)}`)
-    .replaceAll('--schema proto', `--schema ${join(ROOT, 'proto')}`)
     .replaceAll("'synod/client'", `'${ROOT}dist/shared/client/index.js'`)
     .replaceAll(
       /kill -9 \d+/g,

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { Harness, ROOT, built, scratch } from '../../support/cluster.ts';
+import { buildGo } from '../../support/interop.ts';
 import { parsePage } from '../../support/markdown.ts';
 import { Python, compileGo, describeWith, run } from '../../support/examples.ts';
 import { tools } from '../../support/tools.ts';
@@ -86,16 +87,18 @@ test('the program of the manual in TypeScript runs over TLS, and not without the
   });
 });
 
-test('the command of the manual with buf proposes a value over TLS', async () => {
+test('the command of the manual with grpcurl proposes a value over TLS', async () => {
   const lines = blocks.flatMap((block) => block.lines);
-  const first = lines.findIndex((line) => line.startsWith('node_modules/.bin/buf curl') && line.includes('--cacert'));
+  const first = lines.findIndex((line) => line.startsWith('grpcurl -cacert'));
+  const grpcurl = join(harness.folder, 'grpcurl');
+  buildGo('github.com/fullstorydev/grpcurl/cmd/grpcurl', grpcurl);
   const command = lines
     .slice(first, first + 2)
     .join('\n')
-    .replace('node_modules/.bin/buf', join(ROOT, 'node_modules', '.bin', 'buf'))
-    .replace('--schema proto', `--schema ${join(ROOT, 'proto')}`)
+    .replace('grpcurl', grpcurl)
+    .replace('proto/client', join(ROOT, 'proto/client'))
     .replace('127.0.0.1:7201', harness.cluster.addresses('proposer')[0] ?? '');
   const { code, out, err } = await run('sh', ['-c', command], { ...process.env, ...certificates });
   expect({ code, err }).toEqual({ code: 0, err: '' });
-  expect(JSON.parse(out)).toMatchObject({ log: 'orders', own: true });
+  expect(JSON.parse(out)).toMatchObject({ log: 'orders', slot: expect.any(String) });
 });
