@@ -130,6 +130,20 @@ rendering('the chart', () => {
     expect(ports!.map(({ name }) => name)).toEqual(['grpc', 'members', 'http']);
   });
 
+  test('mounts a module of state machines at the learners of all groups, and at no other role', () => {
+    const objects = chart({ values: [BLUE, 'learners.machines.configMap=bank-1,learners.machines.file=bank.ts'] });
+    const mounting = objects.filter((each) => JSON.stringify(each).includes('bank-1'));
+    expect(mounting.map(nameOf)).toEqual(['StatefulSet/synod-learner', 'StatefulSet/synod-learner-blue']);
+    const { containers, volumes } = statefulSet(objects, 'learner').spec!.template.spec!;
+    expect(containers[0]!.env).toContainEqual({ name: 'SYNOD_MACHINES', value: '/synod/machines/bank.ts' });
+    expect(containers[0]!.volumeMounts).toContainEqual({
+      name: 'machines',
+      mountPath: '/synod/machines',
+      readOnly: true,
+    });
+    expect(volumes).toContainEqual({ name: 'machines', configMap: { name: 'bank-1' } });
+  });
+
   test('replaces no member when a group is added', () => {
     const without = chart({ values: ['store.services=true'] });
     const changed = chart({ values: [BLUE] }).filter((each) => !isDeepStrictEqual(each, named(without, nameOf(each))));
@@ -187,6 +201,7 @@ rendering('the chart', () => {
     [`${BLUE},learners.groups.blue.replicas=2`, /blue.replicas.*3/],
     [`${BLUE},learners.groups.blue.replicas=254`, /at most 256 learners/],
     [`${BLUE},learners.groups.blue.storage=1Gi`, /learners.groups.blue.storage must be at least 2Gi/],
+    ['learners.machines.file=../bank.ts', /machines.file/],
     ['settings.SYNOD_GROUP=blue', /use learners.groups/],
     ['backup.enabled=true', /a backup needs a place/],
     ['backup.to=s3://bucket', /would not run/],

@@ -189,6 +189,26 @@ describe('the installed package', () => {
       ['typed.mts', '10'],
     ]);
   });
+
+  test('gives the machine of the manual its types, which refuse wrong inputs, results, values and events', () => {
+    const { blocks } = parsePage(readFileSync(join(ROOT, 'docs/use/state-machines.md'), 'utf8'));
+    const [bank, calls, events] = blocks
+      .filter(({ language }) => language === 'ts')
+      .map(({ lines }) => lines.join('\n'));
+    const wrong = [
+      "await machine.book({ account: 'ada', cents: '5' });",
+      "const _text: string = await machine.book({ account: 'ada', cents: 5 });",
+      'await machine.balance(5);',
+      'await machine.rob();',
+      'for await (const { event } of consumer) event.name;',
+      "defineMachine({ name: 'x', tables: { a: z.int() }, commands: { b: { input: z.string(), apply: (tx, b) => tx.a.set(b, b) } } });",
+    ];
+    const start = "import { connect } from 'synod/client';\nconst synod = connect();";
+    const program = [start, bank, calls, events, ...wrong.map((line) => `// @ts-expect-error\n${line}`)].join('\n');
+    const flags = '--noEmit --strict --module nodenext --target esnext --typeRoots types --types node'.split(' ');
+    const tsc = join(ROOT, 'node_modules/@typescript/native/bin/tsc');
+    expect(run(process.execPath, [tsc, ...flags, saved('bank.mts', program)])).toEqual({ code: 0, out: '' });
+  });
 });
 
 describe('with the cluster of synod start', () => {
