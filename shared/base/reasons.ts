@@ -11,7 +11,7 @@ type StoreReason = keyof typeof STORE_REASONS;
 type GeneralReason = (typeof GENERAL_REASONS)[Code][0];
 
 export const LOG_REASONS = {
-  'no-such-log': 'The log does not exist. Its first proposal creates it.',
+  'no-such-log': 'A linearizable call found that the log does not exist. Its first proposal creates it.',
   'log-ended': 'An operator has ended the log. Its name cannot be used again.',
   'log-stopped': 'The log is stopped at the member that answered. It may go on at other learners.',
   'log-incomplete': 'The learner lacks values of the log. Ask another one.',

@@ -135,7 +135,10 @@ const STREAM: Kinds<ProposeStreamOptions> = {
 const ASK: Kinds<AskOptions> = { ...CALL, linearizable: FLAG };
 const READ: Kinds<ReadOptions> = { from: SLOT, to: SLOT, limit: COUNT, linearizable: FLAG, all: FLAG, ...CALL };
 const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, onWaiting: CALLBACK, signal: SIGNAL };
-const MACHINE = { must: 'the result of defineMachine', holds: (given: unknown) => 'definition' in Object(given) };
+const MACHINE = {
+  must: 'the result of defineMachine',
+  holds: (given: unknown) => 'definition' in (Object(given) as object),
+};
 const CONSUMER: Kinds<ConsumerOptions> = { log: TEXT, from: SLOT, signal: SIGNAL };
 const EVENT_CONSUMER: Kinds<EventConsumerOptions<unknown>> = { events: MACHINE, from: SLOT, signal: SIGNAL };
 
@@ -596,7 +599,7 @@ export class SynodClient {
    * with different names each get all entries. Processes that share a name may get the same entry, and only one can
    * commit it. A loop ends with FAILED_PRECONDITION if the position is from another log, as after `snapshot restore`
    * into a new cluster: put the number of the next slot into that key, or delete it. It ends with the reason
-   * `values-dropped` if the log was trimmed beyond the position, also for a new consumer: give that one `from`.
+   * `values-dropped` if the log was trimmed beyond the position, also for a new consumer: put a later number into the key.
    *
    * @example
    * ```js
@@ -616,8 +619,8 @@ export class SynodClient {
    */
   consumer<Definition>(name: string, options: EventConsumerOptions<Definition>): Consumer<Emitted<EventOf<Definition>>>;
   /** @internal */
-  consumer(name: string, options: ConsumerOptions | EventConsumerOptions<unknown>): Consumer<Entry> | Consumer<object> {
-    if ('events' in Object(options)) {
+  consumer(name: string, options: ConsumerOptions | EventConsumerOptions<unknown>): Consumer | Consumer<object> {
+    if ('events' in (Object(options) as object)) {
       const given = options as EventConsumerOptions<unknown>;
       checkOptions('consumer', given, EVENT_CONSUMER);
       const source = eventSource(this, definitionOf(given.events).name, this.#learners.closed);

@@ -113,6 +113,8 @@ function nextAttempt(call: Call, failures: Failures, error: ClientError, attempt
   const { routes, effect } = call;
   if (call.deadline.signal?.aborted === true || routes.closed.aborted) return 'never';
   if (call.failFast && failures.isNobodyThere) return 'never';
+  // Room comes only after minutes, and each attempt takes a slot.
+  if (error.reason === 'too-many-request-ids') return 'never';
   // A log may be stopped at one learner and go on at the others.
   const othersMayRead =
     effect === 'none' &&

@@ -383,11 +383,11 @@ export class StoredLog {
     if (error instanceof UnknownEntry) return void this.stop(error.message);
     // The error of a module may quote the whole command.
     const what = shortened(`slot ${slot} of log "${this.progress.name}" cannot be applied: ${messageOf(error)}`, 800);
-    const bug =
-      'This is a bug in Synod, in a member that sent the value, or in the state machine if the log has one of yours';
     if (error instanceof TooLarge) return void this.stop(what);
     const stack = this.machine && framesOf(error);
-    this.stop(`${what}. ${bug}: keep the learner's log file for the bug report`, false, this.progress.next, stack);
+    const bug = "is a bug in Synod or in a member that sent the value: keep the learner's log file for the bug report";
+    const cure = 'If the state machine is yours, restart the learners with a repaired module. Otherwise this';
+    this.stop(`${what}. ${this.machine === undefined ? 'This' : cure} ${bug}`, false, this.progress.next, stack);
   }
 }
 

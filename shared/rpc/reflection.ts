@@ -67,7 +67,10 @@ function open(method: LibraryMethod, stream: Stream<Buffer>): (request: Buffer |
   });
   stream.onDrain = () => stream.resume();
   method.handle(duplex);
-  return (request) => void (request === undefined ? duplex.emit('end') : duplex.emit('data', decode(method, request)));
+  return (request) => {
+    if (request === undefined) duplex.emit('end');
+    else duplex.emit('data', decode(method, request));
+  };
 }
 
 function decode({ requestDeserialize }: LibraryMethod, request: Buffer): unknown {

@@ -87,7 +87,9 @@ export function statusOf(error: unknown, leader?: string): Status {
 
 /** The trailers of a status that the server's transport makes. A call that no handler has seen had no effect. */
 export function transportTrailers(code: number, isHandled: boolean): [name: string, value: string][] {
-  const reason: [string, string] = [REASON_TRAILER, reasonToSend({ code: codeOf(code) })];
+  // The transport itself exhausts nothing but its limits on size. A shortage of memory has a status of its own.
+  const cause = codeOf(code) === 'RESOURCE_EXHAUSTED' ? 'message-too-large' : undefined;
+  const reason: [string, string] = [REASON_TRAILER, reasonToSend({ code: codeOf(code), reason: cause })];
   return isHandled ? [reason] : [[OUTCOME_TRAILER, 'none'], reason];
 }
 

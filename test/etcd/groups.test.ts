@@ -126,8 +126,10 @@ test('status names the stores of a group that is down, and a move to that group 
   await ctl('store', 'create', 'small');
   await ctl('store', 'move', 'small', 'large');
   for (const id of [3, 4]) await harness.end('learner', id);
-  const { out } = await run('status', '--timeout', '5');
-  expect(out.replaceAll(/\s+/g, ' ')).toMatch(/STORE NOT SERVED.*default.*orders/);
+  // The others take a moment to notice that these two are gone.
+  await eventually('status names the stores', async () =>
+    /STORE NOT SERVED.*default.*orders/s.test((await run('status', '--timeout', '5')).out),
+  );
   expect(await ctl('store', 'move', 'small', 'default')).toEqual([{ name: 'small', group: 'default', movingTo: null }]);
   expect((await run('learner', 'forget', '3')).err).toMatch(/fewer than|no learner/);
 });

@@ -200,11 +200,20 @@ describe('the installed package', () => {
       "const _text: string = await machine.book({ account: 'ada', cents: 5 });",
       'await machine.balance(5);',
       'await machine.rob();',
+      "const _later: string = await synod.machine(second).book({ account: 'ada', cents: 5 });",
+      "await synod.machine(defineMachine({ name: 'x', tables: {}, commands: {} })).rob();",
       'for await (const { event } of consumer) event.name;',
       "defineMachine({ name: 'x', tables: { a: z.int() }, commands: { b: { input: z.string(), apply: (tx, b) => tx.a.set(b, b) } } });",
     ];
     const start = "import { connect } from 'synod/client';\nconst synod = connect();";
-    const program = [start, bank, calls, events, ...wrong.map((line) => `// @ts-expect-error\n${line}`)].join('\n');
+    const right = [
+      "const second = defineMachine({ ...bank.definition, version: 2, commands: { ...bank.definition.commands, ping: { input: z.void(), apply: (tx) => tx.accounts.get('a') ?? 0 } } });",
+      "const _sum: number = (await synod.machine(second).book({ account: 'ada', cents: 5 })) + (await synod.machine(second).ping());",
+      "(await synod.store.update<{ teas: number }>('stock', (stock = { teas: 0 }) => ({ teas: stock.teas + 1 }))).teas;",
+    ];
+    const program = [start, bank, calls, events, ...right, ...wrong.map((line) => `// @ts-expect-error\n${line}`)].join(
+      '\n',
+    );
     const flags = '--noEmit --strict --module nodenext --target esnext --typeRoots types --types node'.split(' ');
     const tsc = join(ROOT, 'node_modules/@typescript/native/bin/tsc');
     expect(run(process.execPath, [tsc, ...flags, saved('bank.mts', program)])).toEqual({ code: 0, out: '' });

@@ -3,6 +3,8 @@ import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { Interceptor, NextCall } from '@grpc/grpc-js';
 import { FAILED } from '../../../shared/rpc/call-error.ts';
 
+const CUT_OFF = FAILED.connect('the test has cut this client off').details;
+
 export class ClientLine {
   #isCut = false;
   readonly #calls = new Set<ReturnType<NextCall>>();
@@ -13,8 +15,8 @@ export class ClientLine {
       start: (metadata, listener, next) => {
         if (this.#isCut) {
           // A call that is never started sends nothing, and has no listener of its own yet.
-          call.cancelWithStatus(status.UNAVAILABLE, FAILED.cut.details);
-          const ended = { code: status.UNAVAILABLE, details: FAILED.cut.details, metadata: new Metadata() };
+          call.cancelWithStatus(status.UNAVAILABLE, CUT_OFF);
+          const ended = { code: status.UNAVAILABLE, details: CUT_OFF, metadata: new Metadata() };
           return void setImmediate(() => listener.onReceiveStatus(ended));
         }
         this.#calls.add(call);

@@ -43,5 +43,8 @@ export function withoutAmbientInput<T>(run: () => T): T {
 function replace(owner: object, property: string, value: unknown): () => void {
   const before = Object.getOwnPropertyDescriptor(owner, property);
   Object.defineProperty(owner, property, { value, configurable: true, writable: true });
-  return () => void (before ? Object.defineProperty(owner, property, before) : Reflect.deleteProperty(owner, property));
+  return () => {
+    if (before === undefined) Reflect.deleteProperty(owner, property);
+    else Object.defineProperty(owner, property, before);
+  };
 }

@@ -1,11 +1,11 @@
 /** Makes a `StateMachine` from a typed definition. Callers send `{"NAME": INPUT}`, for commands and queries alike. */
 import { decodeSoundText } from '../../base/text.ts';
-import { decodeJson } from '../../machine/json.ts';
+import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { EVENTS, readEvents } from './events.ts';
 import { runCommand, runQuery } from './transaction.ts';
 import type { LoggedCommand } from './transaction.ts';
-import type { AnyDefinition, Machine, MachineDefinition, Queries, Schemas } from './types.ts';
-import { BadValue, encodeValue, validate } from './values.ts';
+import type { AnyDefinition, Defined, Machine, MachineDefinition, Schemas } from './types.ts';
+import { BadValue, fits, requireJson, validate } from './values.ts';
 
 /**
  * Defines a state machine with typed tables, commands and queries. Export it from the learners' module as `machines`,
@@ -34,10 +34,10 @@ export function defineMachine<
   Inputs extends Schemas,
   Commands,
   Event = never,
-  Questions extends Queries<Tables> = Queries<Tables>,
+  Questions = unknown,
 >(
   definition: MachineDefinition<Tables, Event, Inputs, Commands, Questions>,
-): Machine<MachineDefinition<Tables, Event, Inputs, Commands, Questions>> {
+): Machine<Defined<MachineDefinition<Tables, Event, Inputs, Commands, Questions>, Commands, Questions>> {
   const untyped = definition as unknown as AnyDefinition;
   checkDefinition(untyped);
   const { version = 1, queries = {} } = untyped;
@@ -48,8 +48,10 @@ export function defineMachine<
     apply: (command, rows) => runCommand(untyped, decodeJson(command) as LoggedCommand, rows),
     read(question, rows) {
       const [name, input] = parseCall(question);
-      if (name === EVENTS) return encodeValue(readEvents(rows, input), 'a page of events');
-      return runQuery(untyped, findNamed(queries, name, 'query'), input ?? undefined, rows);
+      if (name === EVENTS) return encodeJson(readEvents(rows, input));
+      const query = findNamed(queries, name, 'query');
+      requireJson(input, `the input of ${name}`);
+      return runQuery(untyped, query, input ?? undefined, rows);
     },
   };
 }
@@ -63,8 +65,11 @@ export function checkCommand(definition: AnyDefinition, bytes: Uint8Array, versi
       `${command} needs version ${since} at all learners, and some have ${version}: see synodctl machine list`,
     );
   const what = `the input of ${command}`;
-  const input = validate(schema, given, what);
-  return encodeValue({ command, input, now, version, keep: definition.events?.keep } satisfies LoggedCommand, what);
+  requireJson(given, what);
+  // JSON has no undefined, so a call without an argument sends null.
+  const input = validate(schema, given === null && !fits(schema, null) ? undefined : given, what);
+  requireJson(input, what);
+  return encodeJson({ command, input, now, version, keep: definition.events?.keep } satisfies LoggedCommand);
 }
 
 function parseCall(bytes: Uint8Array): [name: string, input: unknown] {
@@ -91,7 +96,7 @@ function checkDefinition(definition: AnyDefinition): void {
     if (!holds) throw new TypeError(`the machine ${JSON.stringify(name)} cannot be defined: ${rule}`);
   };
   const isWhole = (given: number, max: number): boolean => Number.isSafeInteger(given) && given >= 1 && given <= max;
-  const isSchema = (given: unknown): boolean => '~standard' in Object(given);
+  const isSchema = (given: unknown): boolean => '~standard' in (Object(given) as object);
   const isPlainFunction = (given: unknown): boolean => Object.prototype.toString.call(given) === '[object Function]';
   demand(typeof name === 'string', 'it needs a name');
   demand(isWhole(version, 2 ** 31), 'its version must be a whole number from 1 on');

@@ -2,7 +2,7 @@
 import { decodeJson, encodeJson, encodeText } from '../../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import type { Emitted } from './types.ts';
-import { BadValue, encodeValue } from './values.ts';
+import { BadValue, requireJson } from './values.ts';
 
 /** The name of the query for events, and the start of their keys. No table or query of a user can have it. */
 export const EVENTS = '$events';
@@ -33,7 +33,8 @@ function readKept(rows: ReadableRows): Kept {
 
 export function appendEvent(rows: WritableRows, event: unknown, time: number, keep: number): void {
   const { first, next } = readKept(rows);
-  const row = encodeValue({ number: next, time, event }, 'an event');
+  requireJson(event, 'an event');
+  const row = encodeJson({ number: next, time, event });
   if (row.length > BYTES_MAX) throw new BadValue(`an event has ${row.length} bytes; the limit is ${BYTES_MAX}`);
   rows.set(eventKey(next), row);
   // After `keep` was lowered, the surplus goes little by little, so that no command takes long.

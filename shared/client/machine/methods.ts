@@ -1,9 +1,9 @@
 /** The methods of a typed machine, for a client of a cluster and for `testMachine`. */
-import { decodeJson } from '../../machine/json.ts';
+import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { ClientError } from '../../rpc/call-error.ts';
 import type { CallOptions, RequestOptions } from '../types.ts';
 import type { AnyDefinition, Machine, MachineClient } from './types.ts';
-import { BadValue, encodeValue } from './values.ts';
+import { requireJsonArgument } from './values.ts';
 import type { Reply } from './values.ts';
 
 export interface MachineCalls {
@@ -23,7 +23,8 @@ export function methodsOf<Definition>(machine: Machine<Definition>, calls: Machi
   const method =
     (name: string, call: keyof MachineCalls) =>
     async (input: unknown = null, options: RequestOptions = {}): Promise<unknown> => {
-      const reply = decodeJson(await calls[call](encodeCall(name, input), options)) as Reply;
+      requireJsonArgument(input, `the input of ${name}`);
+      const reply = decodeJson(await calls[call](encodeJson({ [name]: input }), options)) as Reply;
       if ('refused' in reply) throw new ClientError('FAILED_PRECONDITION', reply.refused, 'none').because('refused');
       return reply.result;
     };
@@ -31,12 +32,4 @@ export function methodsOf<Definition>(machine: Machine<Definition>, calls: Machi
     ...Object.keys(commands).map((name) => [name, method(name, 'execute')]),
     ...Object.keys(queries).map((name) => [name, method(name, 'ask')]),
   ]) as MachineClient<Definition>;
-}
-
-function encodeCall(name: string, input: unknown): Uint8Array {
-  try {
-    return encodeValue({ [name]: input }, `the input of ${name}`);
-  } catch (error) {
-    throw error instanceof BadValue ? new TypeError(error.message) : error;
-  }
 }

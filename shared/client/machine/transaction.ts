@@ -5,7 +5,7 @@ import { decodeJson, encodeJson, encodeText } from '../../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import { appendEvent } from './events.ts';
 import type { AnyDefinition, ReadonlyTable, Schema, Table } from './types.ts';
-import { BadValue, encodeValue, validate } from './values.ts';
+import { BadValue, encodeValue, requireJson, validate } from './values.ts';
 import type { Reply } from './values.ts';
 
 /** A row's key also holds the name of its table. */
@@ -27,7 +27,8 @@ export function runCommand(definition: AnyDefinition, logged: LoggedCommand, sto
   const apply = Object.hasOwn(commands, command) && version <= own ? commands[command]?.apply : undefined;
   if (apply === undefined)
     throw new Error(
-      `"${command}" is a command of version ${version}, which this module of "${name}" (version ${own}) lacks`,
+      `"${command}" is a command of version ${version}, which this module of "${name}" (version ${own}) lacks. ` +
+        'A new command needs `since`, and no learner may go back to an older version',
     );
   const { rows, undo } = withUndo(stored);
   const emit = (event: unknown): void => {
@@ -56,7 +57,8 @@ function reply(run: (refuse: (message: string) => never) => unknown, undo?: () =
   };
   try {
     const result = run(refuse);
-    if (refused === undefined) return encodeValue({ result } satisfies Reply, 'the result');
+    requireJson(result, 'the result');
+    if (refused === undefined) return encodeJson({ result } satisfies Reply);
   } catch (error) {
     if (refused === undefined && !(error instanceof BadValue)) throw error;
     refused ??= (error as BadValue).message;

@@ -83,11 +83,17 @@ export interface MachineDefinition<Tables, Event, Inputs, Commands, Questions> {
   /** The commands, by name. */
   readonly commands: Commands & { readonly [Name in keyof Inputs]: CommandDefinition<Tables, Event, Inputs[Name]> };
   /** Functions that read the tables at one learner, by name. Each takes up to one argument, and no schema checks it. */
-  readonly queries?: Questions;
+  readonly queries?: Questions & Queries<Tables>;
 }
 
+/** A definition as a machine keeps it. Commands and queries have only their own types, so a spread keeps their results. */
+export type Defined<Definition, Commands, Questions> = Omit<Definition, 'commands' | 'queries'> & {
+  readonly commands: Commands;
+  readonly queries?: Questions;
+};
+
 /** A definition without its types. */
-export type AnyDefinition = MachineDefinition<Schemas, unknown, Schemas, unknown, Queries<Schemas>>;
+export type AnyDefinition = MachineDefinition<Schemas, unknown, Schemas, unknown, unknown>;
 
 /** What `defineMachine` returns. Learners run it, and clients take their types from it. */
 export interface Machine<Definition = { readonly name: string }> extends StateMachine {
@@ -96,7 +102,9 @@ export interface Machine<Definition = { readonly name: string }> extends StateMa
 }
 
 type CommandCall<Command> = Command extends { input: infer Input; apply: (...given: never) => infer Result }
-  ? (input: InputOf<Input>, options?: RequestOptions) => Promise<Result>
+  ? undefined extends InputOf<Input>
+    ? (input?: InputOf<Input>, options?: RequestOptions) => Promise<Result>
+    : (input: InputOf<Input>, options?: RequestOptions) => Promise<Result>
   : never;
 type QueryCall<Query> = Query extends (tx: never, ...input: infer Input) => infer Result
   ? (
@@ -108,12 +116,14 @@ type QueryCall<Query> = Query extends (tx: never, ...input: infer Input) => infe
 type QueryOptions = Omit<RequestOptions, 'requestId'>;
 
 /** A method for each command and query of a machine. It takes the input, and then the options of the call. */
-export type MachineClient<Definition> =
-  Definition extends MachineDefinition<infer _Tables, infer _Event, infer _Inputs, infer Commands, infer Questions>
-    ? { readonly [Name in keyof Commands]: CommandCall<Commands[Name]> } & {
-        readonly [Name in keyof Questions]: QueryCall<Questions[Name]>;
-      }
-    : never;
+export type MachineClient<Definition> = Definition extends {
+  readonly commands: infer Commands;
+  readonly queries?: infer Questions;
+}
+  ? { readonly [Name in keyof Commands]: CommandCall<Commands[Name]> } & {
+      readonly [Name in keyof Questions]: QueryCall<Questions[Name]>;
+    }
+  : never;
 
 export type EventOf<Definition> = Definition extends { events?: { schema: infer S } } ? OutputOf<S> : never;
 

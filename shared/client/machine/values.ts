@@ -11,16 +11,38 @@ export class BadValue extends Error {
 /** What the learner answers to a command or a query. */
 export type Reply = { readonly result?: unknown } | { readonly refused: string };
 
+/** A deeper value could overflow the stack at one learner and not at another. */
+const DEPTH_MAX = 64;
+
 /** Throws BadValue for what JSON would silently change, such as a Date, a Map or NaN. `what` names the value. */
+export function requireJson(whole: unknown, what: string): void {
+  const visit = (value: unknown, key: string | number, depth: number): void => {
+    if (value === undefined && typeof key === 'string') return;
+    if (!isPlain(value)) {
+      const kind = typeof value === 'number' ? value : Object.prototype.toString.call(value).slice(8, -1);
+      throw new BadValue(`${what} must be JSON, and holds ${kind}${depth === 0 ? '' : ` at ${JSON.stringify(key)}`}`);
+    }
+    if (typeof value !== 'object' || value === null) return;
+    if (depth === DEPTH_MAX) throw new BadValue(`${what} is nested more than ${DEPTH_MAX} levels deep`);
+    for (const [name, each] of Array.isArray(value) ? value.entries() : Object.entries(value))
+      visit(each, name, depth + 1);
+  };
+  visit(whole, '', 0);
+}
+
 export function encodeValue(value: unknown, what: string): Uint8Array {
-  function requirePlain(this: Record<string, unknown>, key: string): unknown {
-    const given = this[key];
-    if (isPlain(given) || (given === undefined && !Array.isArray(this))) return given;
-    const kind = typeof given === 'number' ? given : Object.prototype.toString.call(given).slice(8, -1);
-    throw new BadValue(`${what} must be JSON, and holds ${kind}${key === '' ? '' : ` at ${JSON.stringify(key)}`}`);
-  }
   if (value === undefined) throw new BadValue(`${what} must be JSON, and is undefined`);
-  return encodeText(JSON.stringify(value, requirePlain));
+  requireJson(value, what);
+  return encodeText(JSON.stringify(value));
+}
+
+/** For a value that a caller passes. A wrong one is a mistake in the program, like any other wrong argument. */
+export function requireJsonArgument(value: unknown, what: string): void {
+  try {
+    requireJson(value, what);
+  } catch (error) {
+    throw error instanceof BadValue ? new TypeError(error.message) : error;
+  }
 }
 
 function isPlain(value: unknown): boolean {
@@ -42,4 +64,13 @@ export function validate(schema: Schema, value: unknown, what: string): unknown 
   const [{ message, path = [] } = { message: 'it does not fit its schema' }] = outcome.issues;
   const place = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment)).join('.');
   throw new BadValue(`${what} is not valid${place === '' ? '' : ` at ${place}`}: ${message}`);
+}
+
+export function fits(schema: Schema, value: unknown): boolean {
+  try {
+    validate(schema, value, 'a value');
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -107,6 +107,12 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
           this.#passes.set(entry, pass);
           yield entry;
         }
+      } catch (error) {
+        if (!(error instanceof ClientError && error.reason === 'values-dropped')) throw error;
+        const remedy = `To go on without them, put the number of the first ${this.#source.unit} that is kept into the key ${textOf(this.#key)}`;
+        throw new ClientError(error.code, `${error.message}. ${remedy}`, 'none', { cause: error }).because(
+          error.reason,
+        );
       } finally {
         over.abort();
       }

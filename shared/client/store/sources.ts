@@ -38,7 +38,7 @@ export interface Learners {
 }
 
 function missedError(what: string, first: number): ClientError {
-  const message = `this consumer has missed ${what} below ${first}, which are no longer kept. To go on without them, give it \`from: ${first}\`, or put that number into the key of its position`;
+  const message = `this consumer has missed ${what} below ${first}, which are no longer kept`;
   return new ClientError('OUT_OF_RANGE', message, 'none').because('values-dropped');
 }
 
@@ -109,7 +109,7 @@ export function eventSource<Event>(learners: Learners, machine: string, closed: 
           throw error;
         });
         if (from < first) throw missedError(`the events of "${machine}"`, first);
-        for (const emitted of events) if (!signal.aborted) yield emitted;
+        yield* events.values().filter(() => !signal.aborted);
         from += events.length;
         if (from >= next) await waitForCommand(applied, signal);
       }

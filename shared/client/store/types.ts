@@ -132,6 +132,7 @@ export interface Store {
    * Changes a JSON value, and resolves with the new one. `change` gets the present value, or undefined, and returns the
    * next one, or undefined to delete the key. If somebody else writes the key in between, `change` is called again, so
    * it must have no other effect. The key keeps its lease. As with any write, the outcome is unknown if its learner dies.
+   * In TypeScript, name the type of the value: `update<Stock>(…)`.
    *
    * @example
    * ```js

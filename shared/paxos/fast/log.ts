@@ -124,7 +124,9 @@ export class FastLog {
       this.#queue.shift();
       if (proposal.done) continue;
       const verdict = proposal.via === undefined ? undefined : this.#admission?.check(proposal.entries.first);
-      if (verdict?.kind === 'invalid') answer(this.#ctx, proposal, judged(proposal, verdict.refused));
+      // This table may lack earlier values of the session, so only a leader can tell that a value is out of order.
+      if (verdict?.kind === 'invalid' && verdict.refused.code === 'INVALID_ARGUMENT')
+        answer(this.#ctx, proposal, judged(proposal, verdict.refused));
       else this.#send(proposal);
     }
   }

@@ -117,7 +117,6 @@ export class GrpcServer {
       overloaded: options.overloaded ?? {
         code: STATUS.resourceExhausted,
         message: 'out of memory',
-        fields: errorFields(STATUS.resourceExhausted, false),
       },
       isMember: (headers) => members === 'only' || members?.(headers) === true,
       expireAt: (at) => this.#expireAt(at),

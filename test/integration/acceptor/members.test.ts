@@ -25,6 +25,7 @@ beforeEach(async () => {
     id: 2,
     address: `127.0.0.1:${(await freePorts(1))[0]}`,
     zone: 'b',
+    group: '',
     pinned: false,
   };
   await until(

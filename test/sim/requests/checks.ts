@@ -18,7 +18,8 @@ interface Chosen {
 function* commandsOf(oracle: Oracle, log: string): Iterable<Chosen> {
   for (let slot = 0, end = [...oracle.logs].includes(log) ? oracle.end(log) : 0; slot < end; slot++) {
     const [command, outcome] = [decodeEntry(oracle.chosenIn(log, slot)), oracle.outcomeAt(log, slot)];
-    if (command.kind === 'command') yield { slot, command, isApplied: outcome && outcome.kind === 'applied' };
+    if (command.kind === 'command')
+      yield { slot, command, isApplied: outcome === undefined ? undefined : outcome.kind === 'applied' };
   }
 }
 

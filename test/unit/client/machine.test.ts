@@ -15,6 +15,8 @@ const doing = (apply, more = {}) =>
     ...more,
   });
 
+const nested = (levels) => JSON.parse('['.repeat(levels) + ']'.repeat(levels));
+
 describe('a refusal changes nothing', () => {
   test.each([
     ['tx.refuse', (tx) => tx.refuse('no'), 'no'],
@@ -25,6 +27,7 @@ describe('a refusal changes nothing', () => {
     ['half a surrogate pair in a key', (tx) => tx.numbers.get('\ud800'), 'well-formed string'],
     ['an event against the schema', (tx) => tx.emit(5), 'an event is not valid'],
     ['a large event', (tx) => tx.emit('x'.repeat(2 ** 20)), 'the limit is 1048576'],
+    ['a deep value', (tx) => tx.anything.set('b', nested(65)), 'nested more than 64 levels'],
     ['a result that is no JSON', () => 0 / 0, 'the result must be JSON, and holds NaN'],
   ])('%s', async (_, end, message) => {
     const events = [];
@@ -69,6 +72,24 @@ test('the input is checked, and the defaults of its schema are settled before th
     message: expect.stringContaining('at cents'),
   });
   await expect(machine.run({ cents: new Date() })).rejects.toThrow(TypeError);
+});
+
+test('a value of 64 levels can be an input, a row and a result, and a deeper input never enters the log', async () => {
+  const echo = doing((tx, value) => (tx.anything.set('a', value), tx.anything.get('a')));
+  expect(await testMachine(echo).run(nested(64))).toEqual(nested(64));
+  const deep = '['.repeat(5_000) + ']'.repeat(5_000);
+  const refusal = expect.objectContaining({ code: 'INVALID_ARGUMENT' });
+  expect(() => echo.check(Buffer.from(`{"run":${deep}}`), 1)).toThrow(refusal);
+  expect(() => echo.read(Buffer.from(`{"all":${deep}}`), undefined)).toThrow(refusal);
+});
+
+test.each([
+  ['void', z.void(), undefined],
+  ['a default', z.int().default(7), 7],
+  ['null', z.null(), null],
+])('a command whose input is %s is called without an argument', async (_, input, result) => {
+  const machine = testMachine(doing(undefined, { commands: { run: { input, apply: (_tx, given) => given } } }));
+  expect(await machine.run()).toBe(result);
 });
 
 test('a request id gives the first answer again', async () => {

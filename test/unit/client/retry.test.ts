@@ -97,6 +97,15 @@ test.each([
   expect([admit.mock.calls.length, release.mock.calls.length]).toEqual([permits, permits]);
 });
 
+test('a request is not sent again to a log that has no room for its id', async () => {
+  const routes = new Routes('proposer', [ADDRESS], 0);
+  const full = new ClientError('RESOURCE_EXHAUSTED', 'no room', 'none').because('too-many-request-ids');
+  const once = jest.fn(() => Promise.resolve()).mockRejectedValueOnce(full);
+  const call = withRetries({ ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve() }, once);
+  await expect(call).rejects.toMatchObject({ reason: 'too-many-request-ids' });
+  routes.close();
+});
+
 /** A call of 1,000 ms with tries of up to 500 ms, each refused after `share` of its time by a member that says how long it had. */
 async function cutShort(share: number, code: ClientError['code']): Promise<string> {
   let now = 0;

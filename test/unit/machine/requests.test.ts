@@ -76,7 +76,7 @@ describe('request ids', () => {
       const found = slots.map((at) => requests.find(tagOf(`id ${at}`))?.slot);
       expect(found).toEqual(slots.map((at) => (at >= first && at < slot ? at : undefined)));
     });
-    fc.assert(property, { seed: 95, numRuns: 20 });
+    return fc.assert(property, { seed: 95, numRuns: 20 });
   });
 
   test.each(['', 'x'.repeat(257), '\ud800'])('an id that is empty, too long or no text is refused', (id) => {

@@ -838,7 +838,10 @@ describe('a proposer that is about to open a log', () => {
       rig.step({ kind: 'sessions', log: LOG, next: 1, admission: { ...table(), check: () => verdict } });
       return sentFast(rig);
     };
-    expect(sentFor({ kind: 'invalid', refused: EXPIRED })).toEqual([]);
+    expect(sentFor({ kind: 'invalid', refused: { ...EXPIRED, code: 'INVALID_ARGUMENT' } })).toEqual([]);
+    expect(sentFor({ kind: 'invalid', refused: { ...EXPIRED, code: 'ABORTED', reason: 'out-of-order' } })).toEqual([
+      'b',
+    ]);
     // Control: what learners know is sent, as soon as there is a table to judge it by.
     expect(sentFor({ kind: 'new' })).toEqual(['b']);
   });
