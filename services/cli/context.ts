@@ -3,7 +3,7 @@ import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
 import { readTls } from '../../shared/client/addresses.ts';
-import { readDuration, readSize, sizeText } from '../../shared/process/config/values.ts';
+import { readDuration, readSize, sizeText } from '../../shared/process/config/units.ts';
 import { givenSecret, operate } from '../../shared/ops/credential.ts';
 import type { SecretOptions } from '../../shared/ops/credential.ts';
 import { findEndpoints } from '../../shared/ops/endpoints.ts';
@@ -42,7 +42,7 @@ export async function contextOf(options: CommonOptions, io: Io): Promise<Context
 
 /** Milliseconds. */
 export function timeoutOf({ timeout }: Pick<CommonOptions, 'timeout'>): number {
-  return timeout === undefined ? DEFAULT_TIMING.callMs : 1_000 * parseNumber(timeout, '--timeout', 1, 86_400);
+  return timeout === undefined ? DEFAULT_TIMING.callMs : 1_000 * parseSeconds(timeout, '--timeout', 86_400);
 }
 
 /** The files of flags, or else of the variables that the roles have, too. */
@@ -106,6 +106,15 @@ export function parseDuration(given: string, name: string, min: number, max: num
   if (ms !== undefined && ms >= min && ms <= max) return ms;
   throw new UsageError(
     `${name} must be a duration such as 50ms, 10s or 2m, from ${ageText(min)} to ${ageText(max)}, not ${JSON.stringify(given)}`,
+  );
+}
+
+/** Whole seconds of a flag that takes a number of seconds, as etcdctl does, or a duration. Throws UsageError. */
+export function parseSeconds(given: string, name: string, max: number): number {
+  const seconds = /^\d+$/.test(given) ? Number(given) : (readDuration(given) ?? NaN) / 1_000;
+  if (Number.isInteger(seconds) && seconds >= 1 && seconds <= max) return seconds;
+  throw new UsageError(
+    `${name} must be from 1 to ${max} whole seconds, such as 30 or 2m, not ${JSON.stringify(given)}`,
   );
 }
 

@@ -1,33 +1,32 @@
 /** A time on the command line. */
 import { UsageError } from '../../shared/ops/usage.ts';
-import { readDuration } from '../../shared/process/config/values.ts';
+import { readDuration } from '../../shared/process/config/units.ts';
 
-const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:(?<offset>Z|[+-]\d\d:\d\d)|\[(?<zone>[^\]]+)\])?$/;
+/** The zone may follow after a space, as `date`, Go and git print it. Temporal checks the rest. */
+const TIME =
+  /^(?<local>\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?)?) ?(?<offset>Z|UTC|GMT|[+-]\d\d(?::?\d\d)?(?: [A-Z]{3,5})?)?(?:\[(?<zone>[^\]]+)\])?$/i;
 
 /**
  * Milliseconds since 1970 of a time, or of a duration before `now` such as `1h30m`. A time is local unless it has an
- * offset, or a zone in brackets. Throws UsageError.
+ * offset, or a zone in brackets. A date alone is the start of that day. Throws UsageError.
  */
 export function parseTime(given: string, name: string, now: number): number {
-  const ago = given.split(/(?<=[a-z])(?=\d)/).reduce((sum, part) => sum + (readDuration(part) ?? NaN), 0);
-  if (ago <= now) return now - ago;
-  const { offset, zone = localZone() } = TIME.exec(given)?.groups ?? {};
-  if (TIME.test(given) && isInCalendar(given))
-    return offset === undefined
-      ? inZone(Temporal.PlainDateTime.from(given), zone, name)
-      : Temporal.Instant.from(given).epochMilliseconds;
+  const ago = given === '0' ? undefined : readDuration(given.replace(/ ago$/, ''));
+  if (ago !== undefined && ago <= now) return now - ago;
+  const { local = '', offset, zone } = TIME.exec(given.trim())?.groups ?? {};
+  try {
+    const time = Temporal.PlainDateTime.from(local);
+    if (offset === undefined) return inZone(time, zone ?? localZone(), name);
+    const digits = /^[+-][\d:]+/.exec(offset)?.[0] ?? 'Z';
+    // Temporal refuses an offset that the zone does not have at that time.
+    return Temporal.ZonedDateTime.from(`${time.toString()}${digits}[${zone ?? digits.replace('Z', 'UTC')}]`)
+      .epochMilliseconds;
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+  }
   throw new UsageError(
     `${name} must be a time such as 2027-01-05T09:30:00Z, "2027-01-05 09:30" (local) or "2027-01-05 09:30[Europe/Berlin]", or how long ago, such as 10m; not ${JSON.stringify(given)}`,
   );
-}
-
-function isInCalendar(time: string): boolean {
-  try {
-    Temporal.PlainDateTime.from(time.replace(/Z$/, ''));
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Node takes a `TZ` that it does not understand for UTC, so a name in that variable is checked like one in brackets. */

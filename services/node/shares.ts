@@ -2,7 +2,7 @@
 import { SynodError } from '../../shared/base/errors.ts';
 import type { ConfiguredRole } from '../../shared/host/main.ts';
 import { MEMORY_BYTES_MIN } from '../../shared/host/settings.ts';
-import { sizeText } from '../../shared/process/config/values.ts';
+import { sizeText } from '../../shared/process/config/units.ts';
 import { heapLimit } from '../../shared/process/heap.ts';
 import { connectionsMaxOf } from '../../shared/rpc/descriptors.ts';
 import { logsMaxOf } from '../acceptor/config.ts';

@@ -12,7 +12,7 @@ import { code, page, table } from './markdown.ts';
 
 const HEAD = [
   'Each program reads flags, then environment variables, then a YAML file (`--config FILE` or `SYNOD_CONFIG`); the first that has a setting wins. `trim.holders` is the flag `--trim-holders`, the variable `SYNOD_TRIM_HOLDERS`, and `trim.holders: 2` in the file, nested or not. A value means the same in all three, so a name such as `1234e5678` needs no quotes. The file is in UTF-8. Nothing in it is expanded, so `~/x` and `${HOME}` are refused, as are `null` without quotes and a setting that is given twice.',
-  'Durations and sizes need a unit: `400ms`, `5s`, `64MiB`. Addresses that differ only in their number can be a range: `1-3=acceptor-*.example:7101`. A program with wrong settings names all of them, and exits with code 78.',
+  'A duration needs a unit: `400ms`, `1h30m`, `2 days` or `PT5M`. A size is a number of bytes, or has a unit: `64MiB` and `64Mi` count in 1,024s, `8GB` and `8G` in 1,000s. The flags of `synodctl` take the same spellings. Addresses that differ only in their number can be a range: `1-3=acceptor-*.example:7101`. A program with wrong settings names all of them, and exits with code 78.',
   '`cluster`, `quorum` and the ids in `acceptors` must be the same for all roles, or they refuse one another.',
 ];
 

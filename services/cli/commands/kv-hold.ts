@@ -3,7 +3,7 @@ import { hasReason, messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { OK, parseNumber } from '../context.ts';
+import { OK, parseSeconds } from '../context.ts';
 import { EXIT, LostError, PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
@@ -118,7 +118,7 @@ async function holding(
   run: (acquired: Acquired) => Promise<number>,
 ): Promise<number> {
   const { signal } = io;
-  const ttl = options.ttl === undefined ? TTL : parseNumber(options.ttl, '--ttl', 1, HELD_TTL_MAX);
+  const ttl = options.ttl === undefined ? TTL : parseSeconds(options.ttl, '--ttl', HELD_TTL_MAX);
   const limits = options.timeout === undefined ? { signal } : { signal, timeoutMs: place.timeoutMs };
   const takenError = new ClientError('ABORTED', why, 'none');
   const taken = (): ClientError => takenError;
@@ -165,7 +165,7 @@ function untilEnd(what: string, { lost }: HeldLease, { signal }: Io): Promise<nu
 }
 
 export async function grantLease(ttl: string, id: string | undefined, context: StoreContext): Promise<number> {
-  const TTL = BigInt(parseNumber(ttl, 'SECONDS', 1, TTL_MAX));
+  const TTL = BigInt(parseSeconds(ttl, 'SECONDS', TTL_MAX));
   const ID = id === undefined ? 0n : readLease(id);
   const lease = await changeStore(context, (client) => client.call(LeaseService.leaseGrant, { TTL, ID }));
   const granted = leaseText(lease.ID);

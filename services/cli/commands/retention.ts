@@ -1,7 +1,7 @@
 /** `synodctl log trim`, `log keep` and `log end`: how much of a log the learners keep. */
 import { ClientError } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
-import { sizeText } from '../../../shared/process/config/values.ts';
+import { sizeText } from '../../../shared/process/config/units.ts';
 import type { Retention, RetentionCommand, RetentionList, RetentionResult } from '../../../shared/machine/retention.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';

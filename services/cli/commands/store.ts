@@ -3,7 +3,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { DEFAULT_STORE, isPrivate, KEEP_MS_MAX, PORT_STEP } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../../../shared/machine/stores.ts';
-import { durationText, sizeText } from '../../../shared/process/config/values.ts';
+import { durationText, sizeText } from '../../../shared/process/config/units.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { limitAfter, OK, parseDuration, parseNumber, parseSize, withClient } from '../context.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';

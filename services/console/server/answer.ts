@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SynodError, shortened } from '../../../shared/base/errors.ts';
 import { marksIn } from '../../../shared/base/json-marks.ts';
-import { sizeText } from '../../../shared/process/config/values.ts';
+import { sizeText } from '../../../shared/process/config/units.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { BoundedMap } from '../../../shared/base/bounded-map.ts';
 import { errorOf, sendError } from './failure.ts';

@@ -4,6 +4,7 @@
  */
 import { isIP, isIPv6 } from 'node:net';
 import * as z from 'zod';
+import { durationText, readDuration, readSize, sizeText } from './units.ts';
 
 /** What `--help` and error messages know of a setting. */
 export interface About {
@@ -95,9 +96,7 @@ export function yesNo(about: About): Setting<boolean> {
   );
 }
 
-const DURATION_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-
-/** `100ms`, `5s`, `2m`, `1h`, `7d`; milliseconds in code. A number without a unit is refused. */
+/** Its value is in milliseconds. */
 export function duration(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 24 * 3_600_000;
@@ -108,20 +107,7 @@ export function duration(about: RangeAbout): Setting<number> {
   });
 }
 
-/** Milliseconds of `100ms`, `5s`, `2m`, `1h`, `7d`; undefined for anything else. */
-export function readDuration(given: string): number | undefined {
-  return withUnit(given, { ...DURATION_MS, d: 24 * 3_600_000 });
-}
-
-const SIZE_BYTES: Readonly<Record<string, number>> = {
-  B: 1,
-  KiB: 1024,
-  MiB: 1024 ** 2,
-  GiB: 1024 ** 3,
-  TiB: 1024 ** 4,
-};
-
-/** `512KiB`, `64MiB`, `2GiB`; bytes in code. A number without a unit is refused. */
+/** Its value is in bytes. */
 export function size(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 1024 ** 5;
@@ -131,34 +117,6 @@ export function size(about: RangeAbout): Setting<number> {
     const examples = min > 512 * 1024 ? '64MiB or 2GiB' : '512KiB or 64MiB';
     return { must: `must be a size such as ${examples}, from ${sizeText(min)} to ${sizeText(max)}` };
   });
-}
-
-function withUnit(given: string, units: Readonly<Record<string, number>>): number | undefined {
-  const match = /^(\d{1,15}(?:\.\d{1,6})?)([A-Za-z]{1,3})$/.exec(given);
-  const unit = units[match?.[2] ?? ''];
-  return match === null || unit === undefined ? undefined : Math.round(Number(match[1]) * unit);
-}
-
-/** Writes milliseconds as a user would: `1500ms`, `5s`. */
-export function durationText(ms: number): string {
-  return textWithUnit(ms, DURATION_MS, 'ms');
-}
-
-/** The bytes of a text such as `64MiB`; undefined if it is no size. */
-export function readSize(given: string): number | undefined {
-  return withUnit(given, SIZE_BYTES);
-}
-
-/** Writes bytes as a user would: `1500B`, `64MiB`. */
-export function sizeText(bytes: number): string {
-  return textWithUnit(bytes, SIZE_BYTES, 'B');
-}
-
-function textWithUnit(value: number, units: Readonly<Record<string, number>>, smallest: string): string {
-  const [unit, each] = Object.entries(units)
-    .reverse()
-    .find(([, u]) => value >= u && value % u === 0) ?? [smallest, 1];
-  return `${value / each}${unit}`;
 }
 
 export interface HostPort {

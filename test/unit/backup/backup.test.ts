@@ -437,6 +437,24 @@ describe('the command line', () => {
     expect(times).toEqual([BEGIN, new Date(2027, 0, 5, 9).getTime(), BEGIN - 600_000]);
   });
 
+  test.each([
+    '2027-01-05 09:00:00 UTC',
+    '2027-01-05 10:00:00 +0100',
+    '2027-01-05 10:00:00.000 +0100 CET',
+    '2027-01-05t09:00z',
+    '2027-01-05T10:00+01',
+    '2027-01-05T10:00:00+01:00[Europe/Berlin]',
+    '2027-01-05[Pacific/Gambier]',
+    '1 hour ago',
+  ])('%s is a time', (text) => {
+    expect(parseTime(text, '--at', BEGIN + 3_600_000)).toBe(BEGIN);
+  });
+
+  test.each(['2027-01-05 09:00 CET', '2027-01-05T09:00+05:00[Europe/Berlin]', '05/01/2027', '0', '1736067600'])(
+    '%s is no time',
+    (text) => expect(() => parseTime(text, '--at', BEGIN)).toThrow('--at must be a time'),
+  );
+
   test('a duration may have several parts, and a time may name its zone', () => {
     const times = ['1h30m5s', '2026-10-25 01:59[Europe/Berlin]', '2026-10-25 03:00[Europe/Berlin]'];
     expect(times.map((text) => isoTime(parseTime(text, '--at', BEGIN)))).toEqual([

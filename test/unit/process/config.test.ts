@@ -4,10 +4,10 @@ import { z } from 'zod';
 import { learnerSettings } from '../../../services/learner/config.ts';
 import { addressBook, commonSettings, dataFolder, httpAddress } from '../../../shared/host/settings.ts';
 import { ConfigError, loadConfig, nearest } from '../../../shared/process/config/load.ts';
+import { durationText, sizeText } from '../../../shared/process/config/units.ts';
 import {
   choice,
   duration,
-  durationText,
   endpoints,
   hostPort,
   integer,
@@ -15,7 +15,6 @@ import {
   members,
   optional,
   size,
-  sizeText,
   text,
   urlAbove,
   yesNo,
@@ -140,13 +139,13 @@ describe('where a setting comes from', () => {
 describe('what is wrong', () => {
   test('is said all at once, each with the key, the value and the limit', () => {
     const all = faults(['--trim-holders', '12', '--mode=quick', '--sync-wait', '5'], {
-      SYNOD_JOURNAL_BYTES_MAX: '1TB',
+      SYNOD_JOURNAL_BYTES_MAX: '512m',
     });
     expect(all).toEqual([
       '--cluster is missing (the cluster; also SYNOD_CLUSTER, or cluster in the file of --config)',
       '--trim-holders must be a whole number from 1 to 9, not "12"',
       '--sync-wait must be a duration such as 100ms, 5s or 2m, from 0ms to 1m, not "5"',
-      'SYNOD_JOURNAL_BYTES_MAX must be a size such as 512KiB or 64MiB, from 1KiB to 1024TiB, not "1TB"',
+      'SYNOD_JOURNAL_BYTES_MAX must be a size such as 512KiB or 64MiB, from 1KiB to 1024TiB, not "512m"',
       '--mode must be one of slow, fast, not "quick"',
     ]);
   });
@@ -263,6 +262,18 @@ describe('kinds of settings', () => {
     ['1.5s', 1500],
     ['2m', 120_000],
     ['1h', 3_600_000],
+    ['1h30m', 5_400_000],
+    ['1 hour 30 minutes', 5_400_000],
+    ['1h0m0s', 3_600_000],
+    ['90 Sec', 90_000],
+    ['1d', 86_400_000],
+    ['PT1M30S', 90_000],
+    ['0', 0],
+    ['5M', 'refused'],
+    ['P1M', 'refused'],
+    ['1h30', 'refused'],
+    ['1,5s', 'refused'],
+    ['5s!', 'refused'],
     ['5', 'refused'],
     ['-5s', 'refused'],
     ['s', 'refused'],
@@ -276,8 +287,15 @@ describe('kinds of settings', () => {
     ['64MiB', 64 * 1024 ** 2],
     ['0B', 0],
     ['1.5KiB', 1536],
-    ['64MB', 'refused'],
-    ['64', 'refused'],
+    ['64Mi', 64 * 1024 ** 2],
+    ['64 mib', 64 * 1024 ** 2],
+    ['64MB', 64e6],
+    ['8G', 8e9],
+    ['2147483648', 2 ** 31],
+    ['512m', 'refused'],
+    ['1.5', 'refused'],
+    ['1,5GiB', 'refused'],
+    ['-1KiB', 'refused'],
   ])('the size %s', (given, bytes) => {
     expect(read(size(about), given)).toBe(bytes);
   });
