@@ -5,6 +5,7 @@ import { parseEnv } from 'node:util';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { decodeFile } from '../../shared/base/text.ts';
 import type { ConfiguredRole, RoleProgram } from '../../shared/host/main.ts';
+import { adviceOnEtcdSetting } from '../../shared/process/config/etcd-settings.ts';
 import { ConfigError, envOf, loadConfig } from '../../shared/process/config/load.ts';
 import type { LoadOptions } from '../../shared/process/config/load.ts';
 import { acceptorProgram } from '../acceptor/grpc/program.ts';
@@ -52,7 +53,7 @@ function configuredIn({ name, path }: MemberFolder, program: RoleProgram, preset
   // Without arguments, nobody asks for help.
   const loaded = loadConfig(program.settings, options) as Omit<ConfiguredRole, 'program'>;
   const unused = Object.keys(own)
-    .filter((variable) => !variable.startsWith('SYNOD_'))
+    .filter((variable) => !variable.startsWith('SYNOD_') && adviceOnEtcdSetting(variable) === undefined)
     .map((variable) => `the variable ${variable} in the files of ${name} is not used: set it for the whole process`);
   return { ...loaded, warnings: [...loaded.warnings, ...unused], program: named(program, name) };
 }

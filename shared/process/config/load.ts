@@ -11,6 +11,7 @@ import type { z } from 'zod';
 import { distance } from 'fastest-levenshtein';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { decodeFile } from '../../base/text.ts';
+import { adviceOnEtcdSetting } from './etcd-settings.ts';
 import type { Meta } from './values.ts';
 
 export interface LoadOptions {
@@ -129,7 +130,7 @@ function readFlags(
     if (key === undefined) {
       faults.push(
         argument.startsWith('-')
-          ? `${flag} is not a setting${suggest(flag, [...known.keys()])}`
+          ? unknownSetting(flag, [...known.keys()])
           : `${JSON.stringify(argument)} is not expected: settings are written as --name value`,
       );
       // The value of an unknown flag is not reported as a second fault.
@@ -185,7 +186,7 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
     if (isSection && isMap(value)) for (const [name, inner] of Object.entries(value)) visit(`${path}.${name}`, inner);
     else if (keys.includes(path)) set(path, value);
     else if (isSection) faults.push(`${name}: ${path} is a section: it must hold settings as name: value`);
-    else faults.push(`${name}: ${path} is not a setting${suggest(path, keys)}`);
+    else faults.push(`${name}: ${unknownSetting(path, keys)}`);
   };
   for (const [key, value] of Object.entries(root)) visit(key, value);
   return out;
@@ -246,22 +247,24 @@ function showSettings(
 }
 
 /**
- * Variables that look like a slip of a setting's. They are no fault, because others set variables too: Kubernetes, for
+ * Variables that look like a slip of a setting's, or are etcd's. They are no fault, because others set variables too: Kubernetes, for
  * one, gives every pod SYNOD_ACCEPTOR_PORT and the like once a service is called synod-acceptor.
  */
 function strayVariables(env: LoadOptions['env'], keys: readonly string[]): string[] {
   const known = [...keys.map(envOf), 'SYNOD_CONFIG'];
-  return Object.keys(env)
-    .filter((name) => name.startsWith('SYNOD_') && !known.includes(name))
-    .flatMap((name) => {
-      const meant = nearest(name, known);
-      return meant === undefined ? [] : [`the variable ${name} is not used; did you mean ${meant}?`];
-    });
+  return Object.keys(env).flatMap((name) => {
+    const advice = name.startsWith('ETCD_') ? adviceOnEtcdSetting(name) : undefined;
+    if (advice !== undefined) return `the variable ${name} ${advice}`;
+    const meant = name.startsWith('SYNOD_') && !known.includes(name) ? nearest(name, known) : undefined;
+    return meant === undefined ? [] : `the variable ${name} is not used; did you mean ${meant}?`;
+  });
 }
 
-function suggest(word: string, known: readonly string[]): string {
-  const meant = nearest(word, known);
-  return meant === undefined ? '' : `; did you mean ${meant}?`;
+function unknownSetting(name: string, known: readonly string[]): string {
+  const meant = nearest(name, known);
+  const advice =
+    adviceOnEtcdSetting(name) ?? `is not a setting${meant === undefined ? '' : `; did you mean ${meant}?`}`;
+  return `${name} ${advice}`;
 }
 
 function metaOf(schema: z.ZodObject, key: string): Meta | undefined {

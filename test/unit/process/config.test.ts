@@ -55,6 +55,18 @@ function faults(argv: string[], env: Record<string, string> = {}, file?: string 
   return [];
 }
 
+test('a setting of etcd is named with what takes its place, as a flag, in a file or as a variable', () => {
+  const advice = "is a setting of etcd, and is not used: Synod's learners have the setting store.quota";
+  expect(faults(['--cluster', 'c', '--quota-backend-bytes', '8'])).toEqual([`--quota-backend-bytes ${advice}`]);
+  expect(faults([], {}, 'quota-backend-bytes: 8')).toEqual([`synod.yaml: quota-backend-bytes ${advice}`]);
+  // Kubernetes sets the last one in every pod beside a service that is named etcd.
+  const env = { ETCD_QUOTA_BACKEND_BYTES: '8', ETCD_AUTO_COMPACTION_RETENTION: '1', ETCD_SERVICE_HOST: '10.0.0.1' };
+  expect(load(['--cluster', 'c'], env).warnings).toEqual([
+    `the variable ETCD_QUOTA_BACKEND_BYTES ${advice}`,
+    expect.stringMatching(/ETCD_AUTO_COMPACTION_RETENTION .* store.keep.time/),
+  ]);
+});
+
 test('an empty value is not quoted', () => {
   expect(() => load(['--cluster', ''])).toThrow(/must not be empty$/);
 });
