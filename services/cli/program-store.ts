@@ -10,9 +10,15 @@ import { listChanges, showUsage } from './commands/kv-changes.ts';
 import { undoKeys } from './commands/kv-undo.ts';
 import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
 import type { ImportOptions, ReplaceOptions, SaveOptions } from './commands/migrate.ts';
+import { snapshotStatus } from './commands/snapshot-status.ts';
 import type { Io } from './io.ts';
 import { storeContextOf } from './store/place.ts';
 import type { StoreContext, StoreOptions } from './store/place.ts';
+
+const SKIP_HASH_CHECK = [
+  '--skip-hash-check',
+  "take a file of etcd without a checksum, such as a member's snap/db",
+] as const;
 
 /** Adds a command with an example. */
 export type Add = (parent: Command, usage: string, about: string, example: readonly string[]) => Command;
@@ -73,7 +79,17 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
         ['synodctl snapshot restore store.snapshot'],
       ),
     ),
-  ).action(store(([file = ''], options, context) => restoreStore(file, options, context)));
+  )
+    .option(...SKIP_HASH_CHECK)
+    .action(store(([file = ''], options, context) => restoreStore(file, options, context)));
+  add(snapshot, 'status <file>', 'Check a snapshot of Synod or etcd, and print its revision and number of keys.', [
+    'synodctl snapshot status store.snapshot',
+  ])
+    .option(...SKIP_HASH_CHECK)
+    .option('--json', 'print JSON')
+    .action(async (file: string, _options: unknown, command: Command) => {
+      done(await snapshotStatus(file, givenTo(command), io));
+    });
   add(
     snapshot,
     'salvage <dir> <file>',

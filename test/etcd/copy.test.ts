@@ -192,6 +192,19 @@ test('a source that may need TLS is reported with the option for the source', as
   expect(err).toEqual([expect.stringContaining('does it need TLS (--from-tls-ca)?')]);
 });
 
+test.each([
+  ['3.5.21', [expect.stringContaining('keys of API v2, which are not copied')]],
+  ['3.6.0', []],
+])('an import from etcd %s says whether keys of API v2 may stay behind', async (version, said) => {
+  const { call } = StoreClient.prototype;
+  const spy = jest.spyOn(StoreClient.prototype, 'call').mockImplementation(async function (method, ...rest) {
+    const answer = await call.call(this, method, ...rest);
+    return method === MaintenanceService.status ? { ...answer, version } : answer;
+  });
+  const result = await synodctl(store.address, ['import', '--from', source.address]).finally(() => spy.mockRestore());
+  expect(result).toMatchObject({ code: 0, err: said });
+});
+
 const kv = async (at: LocalStore, ...args: string[]): Promise<string[]> =>
   (await synodctl(at.address, ['kv', ...args])).out;
 const allOf = (at: LocalStore, ...more: string[]): Promise<string[]> =>

@@ -2,10 +2,20 @@
  * Goal: the snapshots that etcd's users own are restored whole or not at all, and one for etcd locks nobody in or out. Method: files of
  * real etcds, beside a store that got the same requests. nightly/etcdutl.test.ts has etcd read ours.
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { saveRecords, withSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import type { Io } from '../../services/cli/io.ts';
@@ -37,13 +47,15 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-const restore = (): Promise<Result> => synodctl(store.address, ['snapshot', 'restore', file, '--replace', '--json']);
+const restore = (...more: string[]): Promise<Result> =>
+  synodctl(store.address, ['snapshot', 'restore', file, '--replace', '--json', ...more]);
+const status = (...more: string[]): Promise<Result> => synodctl(store.address, ['snapshot', 'status', file, ...more]);
 const save = (from: LocalStore, more: string[], io: Partial<Io> = {}): Promise<Result> =>
   synodctl(from.address, ['snapshot', 'save', file, '--format', 'etcd', ...more], io);
 const recordsOf = (records: AsyncIterable<Recorded>): Promise<Recorded[]> => Readable.from(records).toArray();
 
-async function expectSample(): Promise<void> {
-  const { code, out, err } = await restore();
+async function expectSample(...more: string[]): Promise<void> {
+  const { code, out, err } = await restore(...more);
   expect({ code, err }).toEqual({ code: 0, err: [] });
   expect(JSON.parse(out.at(-1)!)).toMatchObject({ leases: 3, ended: 0, users: [], isOpen: false });
   expect(await stateAt(store.address)).toEqual(await stateAt(sample.address));
@@ -59,13 +71,42 @@ test.each(SAMPLE_VERSIONS)('a snapshot of etcd %s brings keys, revisions, leases
 test.each<[string, (whole: Buffer) => Buffer, string]>([
   ['cut off', (whole) => whole.subarray(0, 10_000), 'does not end with a checksum'],
   ['cut off where a checksum could end', (whole) => whole.subarray(0, -4_096), 'cut off or changed'],
-  ['copied from a data directory', (whole) => whole.subarray(0, -32), 'etcdctl snapshot save'],
+  ['copied from a data directory', (whole) => whole.subarray(0, -32), 'add --skip-hash-check'],
+  ['compressed with gzip', (whole) => gzipSync(whole), 'unpack it with gunzip'],
+  ['compressed with zstd', (whole) => zstdCompressSync(whole), 'unpack it with unzstd'],
   ['changed in a value', (whole) => whole.fill('y', whole.indexOf('xxxx'), whole.indexOf('xxxx') + 1), 'or changed'],
   ['changed in its structure', (whole) => whole.fill(0, 4_096, 8_192), 'its checksum is not that of its content'],
 ])('one that was %s is refused, and the store stays as it is', async (_, spoil, said) => {
   writeFileSync(file, spoil(sampleFile('3.7.5')));
   expect(await restore()).toMatchObject({ code: 1, err: [expect.stringContaining(said)] });
   expect(store.node.head.revision).toBe(1);
+  expect(await status()).toMatchObject({ code: 1, out: [], err: [expect.stringContaining(said)] });
+});
+
+test.each(SAMPLE_VERSIONS)(
+  'the database of a dead etcd %s is taken with --skip-hash-check, unless it is cut',
+  async (version) => {
+    file = join(folder, 'member/snap/db');
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, sampleFile(version).subarray(0, 16_384));
+    expect(await restore('--skip-hash-check')).toMatchObject({ code: 1, err: [expect.stringContaining('too short')] });
+    writeFileSync(file, sampleFile(version).subarray(0, -32));
+    await expectSample('--skip-hash-check');
+    file = folder;
+    expect((await restore()).err).toEqual([expect.stringContaining('is a data directory of etcd')]);
+  },
+);
+
+test('status says the same of a snapshot in either format, and fails for a cut one', async () => {
+  writeFileSync(file, sampleFile('3.7.5'));
+  const said = JSON.parse((await status('--json')).out[0]!);
+  const { keys } = JSON.parse((await restore()).out.at(-1)!);
+  expect(said).toMatchObject({ revision: sample.node.head.revision, keys, leases: 3, isOpen: false });
+  await synodctl(sample.address, ['snapshot', 'save', file, '--user', 'root:top']);
+  expect(JSON.parse((await status('--json')).out[0]!)).toEqual(said);
+  expect((await status()).out).toEqual([expect.stringContaining(`holds ${keys} keys, 3 leases and`)]);
+  truncateSync(file, statSync(file).size - 1);
+  expect((await status()).code).toBe(1);
 });
 
 test('one that is changed in place after its check ends the restore with an error', async () => {

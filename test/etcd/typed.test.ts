@@ -53,6 +53,7 @@ test('a difference has the lines that changed, and where', () => {
   expect(changedLines(['a', 'a'], ['a'])).toEqual(['@@ line 2 @@', '- a']);
   expect(changedLines(['a'], ['b'])).toEqual(['- a', '+ b']);
   expect(changedLines(['a'], ['a'])).toEqual([]);
+  expect(changedLines([...'abcd'], [...'xbcy']).join()).toBe('@@ line 1 @@,- a,+ x,@@ line 4 @@,- d,+ y');
 });
 
 test('values are text, hex or base64, and keys may be bytes', () => {

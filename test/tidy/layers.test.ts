@@ -41,14 +41,14 @@ const LAUNCHED = /^services\/(?!cli\/)\w+\/(?!main\.ts)/;
 const API = 'services/console/api/';
 const PAGE = 'services/console/page/';
 /** What is bundled into the page. An installed package does not have them, so no server may need them. */
-const OF_THE_PAGE = /^(preact|diff)(\/|$)/;
+const OF_THE_PAGE = /^preact(\/|$)/;
 
 /** The page runs in a browser and the rest in Node. They share only `api/`. */
 function consoleFault({ from, to, local }: Import): string | undefined {
   if (from.startsWith(API)) return to.startsWith(API) ? undefined : `${from} imports ${to}: api imports only api`;
   const isOfThePage = local ? to.startsWith(PAGE) : OF_THE_PAGE.test(to);
   if (!from.startsWith(PAGE)) return isOfThePage ? `${from} imports ${to}: only the page may` : undefined;
-  const isAllowed = isOfThePage || to.startsWith(API);
+  const isAllowed = isOfThePage || to === 'diff' || to.startsWith(API);
   return isAllowed ? undefined : `${from} imports ${to}: the page imports only api, page, preact and diff`;
 }
 
@@ -161,7 +161,7 @@ describe('planted faults are found', () => {
     ['a page that imports a shared room', `${PAGE}a.tsx`, `import { b } from '../../../shared/ops/b.ts';`],
     ['a page that imports another package', `${PAGE}a.tsx`, `import { z } from 'zod';`],
     ['a server that imports the page', 'services/console/server/a.ts', `import { b } from '../page/b.tsx';`],
-    ['a server that imports a package of the page', 'services/console/server/a.ts', `import { b } from 'diff';`],
+    ['a server that imports a package of the page', 'services/console/server/a.ts', `import { b } from 'preact';`],
   ])('%s', (_, path, text) => {
     expect(withTree({ [path]: text }, faults)).toHaveLength(1);
   });

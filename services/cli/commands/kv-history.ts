@@ -1,4 +1,5 @@
 /** `synodctl kv history` and `kv diff`: what a key was at the revisions that are still stored. */
+import { diffArrays } from 'diff';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -166,15 +167,21 @@ function differences(before: Uint8Array | undefined, after: Uint8Array | undefin
   return [...lines, `\\ a line break at the end was ${has === true ? 'added' : 'removed'}`];
 }
 
-/** The lines that were replaced, and those in their place, without what both have at the beginning and at the end. */
-export function changedLines(before: readonly string[], after: readonly string[]): string[] {
-  const shorter = Math.min(before.length, after.length);
-  let start = 0;
-  while (start < shorter && before[start] === after[start]) start++;
-  let end = 0;
-  while (end < shorter - start && before.at(-1 - end) === after.at(-1 - end)) end++;
-  const [old, fresh] = [before.slice(start, before.length - end), after.slice(start, after.length - end)];
-  if (old.length + fresh.length === 0) return [];
-  const place = start + end === 0 ? [] : [`@@ line ${start + 1} @@`];
-  return [...place, ...old.map((line) => `- ${line}`), ...fresh.map((line) => `+ ${line}`)];
+/** The cost of a diff grows with the square of its changes. Beyond this many, both texts are shown whole. */
+const EDITS_MAX = 5_000;
+
+/** Each run of changed lines, after its place in the earlier text unless all lines have changed. */
+export function changedLines(before: string[], after: string[]): string[] {
+  const parts = diffArrays(before, after, { maxEditLength: EDITS_MAX }) ?? [
+    { value: before, removed: true, added: false },
+    { value: after, removed: false, added: true },
+  ];
+  const isKept = ({ added, removed }: (typeof parts)[number]): boolean => !added && !removed;
+  let [line, needsPlace] = [1, parts.some(isKept)];
+  return parts.flatMap((part) => {
+    const place = needsPlace ? [`@@ line ${line} @@`] : [];
+    needsPlace = isKept(part);
+    if (!part.added) line += part.value.length;
+    return isKept(part) ? [] : [...place, ...part.value.map((text) => `${part.added ? '+' : '-'} ${text}`)];
+  });
 }

@@ -16,7 +16,8 @@ import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
 import { isRestorable, placeOf, saveEtcdSnapshot, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
-import { originOf, positionOf, recordsOf } from '../store/source.ts';
+import type { CheckOptions } from '../store/snapshot-file.ts';
+import { mayHaveV2Keys, originOf, positionOf, recordsOf } from '../store/source.ts';
 import { mirror } from '../mirror/mirror.ts';
 import type { Mirrored } from '../mirror/mirror.ts';
 import { switchOf } from '../mirror/switch.ts';
@@ -46,6 +47,8 @@ const SOURCE_MS = 60_000;
 /** Revisions that were compacted at the source before everything was read. */
 const TRIES_MAX = 10;
 const LINES_MAX = 20;
+const V2_KEYS =
+  'this etcd may also have keys of API v2, which are not copied. To see whether it has any: ETCDCTL_API=2 etcdctl ls';
 const STILL_FULL =
   'the store still has the alarm NOSPACE, so it refuses puts. If all learners have room on their disks, end it: synodctl kv alarm --off';
 
@@ -90,10 +93,16 @@ async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   }
 }
 
-export async function restoreStore(path: string, options: ReplaceOptions, context: StoreContext): Promise<number> {
+export async function restoreStore(
+  path: string,
+  options: ReplaceOptions & CheckOptions,
+  context: StoreContext,
+): Promise<number> {
   const how = await copyOptionsOf(options, context.io, [context.place.user]);
-  const copied = await withSnapshot(path, (records) =>
-    withStore(context.place, (client) => copy(records, client, how, context)),
+  const copied = await withSnapshot(
+    path,
+    (records) => withStore(context.place, (client) => copy(records, client, how, context)),
+    options,
   );
   return report(copied, context);
 }
@@ -107,6 +116,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
   const imported = withStore(source, (from) =>
     withStore(target.place, async (client) => {
       await requireOther(from, client);
+      if (await mayHaveV2Keys(from)) io.err(V2_KEYS);
       for (let tries = 1; ; tries++)
         try {
           if (switching === undefined) return report(await copyFrom(from, client, how, target), target);

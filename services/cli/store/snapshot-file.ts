@@ -1,9 +1,10 @@
 /** A snapshot of a store in a file: saved whole or not at all, and read only if nothing in it was changed. */
 import { createHash, randomBytes } from 'node:crypto';
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { open, readlink, realpath, stat } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
@@ -31,6 +32,7 @@ import { withEtcdRecords } from './etcd-file/read.ts';
 import { withEtcdFile } from './etcd-file/write.ts';
 import type { EtcdFacts, EtcdFileOptions } from './etcd-file/write.ts';
 import { readAt } from './read-at.ts';
+import { refuseWrapped } from './wrapped.ts';
 
 const PIECE_BYTES = 1024 * 1024;
 /** Enough to tell the format. */
@@ -192,20 +194,34 @@ export async function isRestorable(path: string): Promise<boolean> {
   return isBbolt(start) || start.subarray(0, SNAPSHOT_START.length).equals(SNAPSHOT_START);
 }
 
+export interface CheckOptions {
+  /** Takes a database of etcd without its checksum, which the one in a data directory lacks. */
+  readonly skipHashCheck?: boolean;
+}
+
 /**
  * Checks a snapshot, and then hands its records to `use`. Throws INVALID_ARGUMENT unless the file is a whole snapshot
  * of Synod or etcd. The file is opened once, because another one may take its name meanwhile. If it is changed in place
  * after the check, the records end with an error, after some may have been used.
  */
-export async function withSnapshot<T>(path: string, use: (records: AsyncIterable<Recorded>) => Promise<T>): Promise<T> {
+export async function withSnapshot<T>(
+  path: string,
+  use: (records: AsyncIterable<Recorded>) => Promise<T>,
+  { skipHashCheck = false }: CheckOptions = {},
+): Promise<T> {
   const file = await openToRead(path);
   try {
-    const size = Math.max(0, (await file.stat()).size - CHECKSUM_BYTES);
+    const { size: fileSize } = await file.stat();
+    const size = Math.max(0, fileSize - CHECKSUM_BYTES);
     const read = (at: number, length: number): Buffer => readAt(file.fd, at, length);
     const source = { name: `the snapshot ${path}`, size, read };
     const checksum = read(size, CHECKSUM_BYTES);
     const content = (): Pieces => contentOf(source, checksum);
-    if (isBbolt(read(0, START_BYTES))) return await withEtcdSnapshot(source, content, use);
+    if (isBbolt(read(0, START_BYTES)))
+      return await (skipHashCheck
+        ? withEtcdRecords({ ...source, size: fileSize }, (records) => use(Readable.from(records)))
+        : withEtcdSnapshot(source, content, use));
+    refuseWrapped(path, read);
     // What the file is comes before whether it is whole.
     for await (const _records of decoded(content()));
     return await use(flat(decoded(content())));
@@ -222,7 +238,7 @@ async function withEtcdSnapshot<T>(
   if (!isWhole(source.size + CHECKSUM_BYTES))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `${source.name} does not end with a checksum: it was cut off, or copied from the data directory of etcd. Use a file of etcdctl snapshot save`,
+      `${source.name} does not end with a checksum. If it is a file of etcdctl snapshot save, it was cut off. If it is the member/snap/db of an etcd, add --skip-hash-check`,
     );
   async function* checkedAgain(records: Iterable<Recorded>): AsyncGenerator<Recorded, void, undefined> {
     for (const record of records) yield record;
@@ -266,6 +282,9 @@ async function openToRead(path: string): Promise<FileHandle> {
     throw new UsageError(`the snapshot ${path} cannot be read: ${messageOf(error)}`);
   };
   const found = await stat(path).catch(unreadable);
+  const database = join(path, 'member/snap/db');
+  if (existsSync(database))
+    throw new UsageError(`${path} is a data directory of etcd: give its file ${database}, with --skip-hash-check`);
   if (!found.isFile())
     throw new UsageError(
       `${path} is a folder, a device or a pipe: a snapshot is checked before it is restored, so it must be a file`,

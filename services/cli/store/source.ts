@@ -56,6 +56,12 @@ export async function positionOf(client: StoreClient): Promise<Pick<Origin, 'sto
   return { store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
 }
 
+/** Up to 3.5, etcd has a second set of keys, which no call of API v3 shows. */
+export async function mayHaveV2Keys(client: StoreClient): Promise<boolean> {
+  const { version } = await client.call(MaintenanceService.status, {}, AGAIN);
+  return /^3\.[0-5]\./.test(version);
+}
+
 /** The present revision, at the cost of one key. */
 export async function revisionOf(client: StoreClient): Promise<bigint> {
   const request = RangeRequest.fromPartial({ key: ALL_KEYS.key, countOnly: true });
