@@ -103,7 +103,7 @@ export class Guard {
     };
   }
 
-  /** Refuses new calls, and ends the open streams and the calls that wait for other clients. */
+  /** Refuses new streams, and ends the open ones and the calls that wait for other clients. */
   drain(): void {
     this.#isDraining = true;
     for (const stream of [...this.#streams]) stream.fail(stopping());
@@ -216,10 +216,16 @@ export class Guard {
   }
 
   /** False if the call was refused. */
-  #admit(call: GuardedCall, { counts }: AnyMethod): boolean {
+  #admit(call: GuardedCall, { counts, responseStream }: AnyMethod): boolean {
     counts.started++;
     try {
-      if (this.#isDraining) throw new SynodError('UNAVAILABLE', 'this server is stopping').because('shutting-down');
+      if (this.#isDraining) {
+        // A call that crosses GOAWAY on its way is served, because many clients never repeat a write. Clients of grpc-js
+        // get GOAWAY only once they have no calls, so theirs must end.
+        if (responseStream || call.served.headers.isOfGrpcJs)
+          throw new SynodError('UNAVAILABLE', 'this server is stopping').because('shutting-down');
+        call.stop();
+      }
       call.caller = this.#options.admit?.(call);
       return true;
     } catch (error) {

@@ -10,7 +10,6 @@ import { Server as TlsServer } from 'node:tls';
 import type { TlsOptions, TLSSocket } from 'node:tls';
 import { memoryOf } from '../base/budget.ts';
 import type { Memory, Permit } from '../base/budget.ts';
-import { Fifo } from '../base/fifo.ts';
 import type { Log } from '../base/log.ts';
 import { Shortage } from '../base/shortage.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
@@ -25,6 +24,7 @@ import { boundHandshakes } from './server/handshakes.ts';
 import { serverLimitsOf } from './server/limits.ts';
 import { patienceMs, Pulse } from './server/pulse.ts';
 import { peerOf } from './server/socket.ts';
+import { boundWrites } from './server/tls-writes.ts';
 
 export type { Page };
 export type HttpHandler = Handler<Http1Exchange>;
@@ -57,8 +57,6 @@ const CONNECTIONS_MAX = 256;
 const PIPELINED_MAX = 16;
 /** Of a program that is no role. */
 const MEMORY_BYTES = 256 * 1024 * 1024;
-/** Answers are written in pieces, because only the end of a write shows that a slow reader has not stalled. */
-const PIECE_BYTES = 128 * 1024;
 
 /** Listens at `address`, which `setting` names. Throws what `bindError` returns. */
 export async function serveHttp(options: HttpOptions, address: HostPort, setting = '--http'): Promise<HttpServer> {
@@ -94,6 +92,7 @@ export class HttpServer {
     if (this.#server instanceof TlsServer) boundHandshakes(this.#server);
     this.#server.prependListener('secureConnection', (socket: TLSSocket) => {
       if (tls?.admits?.(socket) === false) socket.destroy();
+      else boundWrites(socket, false);
     });
     this.#server.on('connection', (socket: Socket) => {
       // Finds out about a client that has vanished while nothing was sent to it.
@@ -220,8 +219,6 @@ export class Http1Exchange extends Exchange {
   readonly response: ServerResponse;
   /** Of the parts of the answer that have not left. */
   readonly #permits = new Set<Permit>();
-  /** Writes, of which the first is under way. */
-  readonly #writes = new Fifo<() => void>();
 
   /** `identity`: what was given to `take` with the connection. */
   constructor(request: IncomingMessage, response: ServerResponse, identity: unknown, resources: Resources) {
@@ -247,26 +244,21 @@ export class Http1Exchange extends Exchange {
     this.response.writeHead(code, headers);
   }
 
+  /** Each part is one chunk, because clients such as etcd3gw parse each chunk of a watch as one answer. */
   write(bytes: Buffer, onSent?: () => void): void {
     if (this.isClosed) return;
     const permit = this.resources.memory.answers.force(bytes.length);
     this.#permits.add(permit);
-    const writeFrom = (at: number): void => {
-      this.response.write(bytes.subarray(at, at + PIECE_BYTES), (error) => {
-        if (error) return;
-        if (at + PIECE_BYTES < bytes.length) return writeFrom(at + PIECE_BYTES);
-        this.#permits.delete(permit);
-        permit.release();
-        this.#writes.shift();
-        this.#writes.peek()?.();
-        onSent?.();
-      });
-    };
-    this.#enqueue(() => writeFrom(0));
+    this.response.write(bytes, (error) => {
+      if (error) return;
+      this.#permits.delete(permit);
+      permit.release();
+      onSent?.();
+    });
   }
 
   end(): void {
-    this.#enqueue(() => this.response.end());
+    this.response.end();
   }
 
   protected abort(): void {
@@ -283,10 +275,5 @@ export class Http1Exchange extends Exchange {
     } finally {
       this.request.resume();
     }
-  }
-
-  #enqueue(write: () => void): void {
-    this.#writes.push(write);
-    if (this.#writes.length === 1) write();
   }
 }

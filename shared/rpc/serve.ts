@@ -57,6 +57,7 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   /** Shared with the other servers of the process. Default: this one has the whole budget. */
   readonly admission?: Admission;
   readonly tenant?: GrpcServerOptions['tenant'];
+  readonly opening?: GrpcServerOptions['opening'];
   /** Certificates. Default: no TLS. */
   readonly secured?: SecuredServer;
   readonly members?: NonNullable<GrpcServerOptions['members']>;
@@ -97,7 +98,13 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const { memory, timing } = admission;
   const pages = handler && new HttpServer({ log, memory, timing, routes: {}, otherwise: handler });
   const http = pages && { onHttp1: pages.take.bind(pages), onHttp2: handler };
-  const server = serverOf(options, ageMsMax, { routes, admission, tenant: options.tenant, ...http });
+  const server = serverOf(options, ageMsMax, {
+    routes,
+    admission,
+    tenant: options.tenant,
+    opening: options.opening,
+    ...http,
+  });
   const basics = { log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
   const guard = new Guard({ ...basics, ...options, streamAgeMsMax: ageMsMax });
   const health = new Health();

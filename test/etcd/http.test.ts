@@ -125,6 +125,28 @@ describe.each(Object.entries(VERSIONS))('by %s', (_, send) => {
   });
 });
 
+test('each answer of a watch is one chunk of HTTP/1.1, however large', async () => {
+  const [host, port] = store.address.split(':');
+  const socket = connect(Number(port), host).setEncoding('latin1');
+  const create = JSON.stringify({ create_request: { key: base64('k') } });
+  socket.write(
+    `POST /v3/watch HTTP/1.1\r\nhost: ${store.address}\r\ncontent-length: ${create.length}\r\n\r\n${create}`,
+  );
+  let seen = '';
+  socket.on('data', (more: string) => (seen += more));
+  await until(() => seen.includes('"created":true'));
+  const value = base64('v'.repeat(1_000_000));
+  const put = VERSIONS['HTTP/1.1']('POST', '/v3/kv/put', {});
+  put.body.end(JSON.stringify({ key: base64('k'), value }));
+  await text((await put.answer).body);
+  await until(() => seen.length > value.length && seen.endsWith('\n\r\n'));
+  socket.destroy();
+  // Lines with the length of a chunk alternate with its content.
+  const lines = seen.slice(seen.indexOf('\r\n\r\n') + 4).split('\r\n');
+  const [created, changed, ...others] = lines.filter((_, at) => at % 2 === 1).map((chunk) => JSON.parse(chunk).result);
+  expect([created.created, changed.events[0].kv.value === value, others]).toEqual([true, true, []]);
+});
+
 test('a refusal that comes before the end of the body does not reset the stream, which curl would report instead', async () => {
   const { body, answer } = VERSIONS['HTTP/2']('POST', '/v3/nothing', {});
   const { code, body: said } = await answer;

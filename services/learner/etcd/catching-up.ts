@@ -3,6 +3,7 @@
  * and a client that waited here would lose its leases while other learners are ready for it.
  */
 import { everyMs } from '../../../shared/base/every.ts';
+import { sleep } from '../../../shared/base/retry.ts';
 import { Unserved } from './errors.ts';
 import type { StoreNode } from './node.ts';
 
@@ -16,6 +17,22 @@ export class CatchingUp {
   constructor(node: StoreNode, isBehindOthers: () => boolean) {
     this.#node = node;
     this.#isBehindOthers = isBehindOthers;
+  }
+
+  /** Resolves once clients should be let in: when this learner has caught up, or when no other one can serve them instead. */
+  async untilUseful(): Promise<void> {
+    const { clock, timing } = this.#node.ports;
+    // In this time, a learner that has just started hears the acceptors and the other learners.
+    const lookMs = 2 * timing.tickMs;
+    do {
+      const end = clock.now() + lookMs;
+      try {
+        return await this.#node.ready(lookMs);
+      } catch {
+        if (this.#node.isStopped) return;
+        await sleep(clock, end - clock.now());
+      }
+    } while (this.#isBehindOthers());
   }
 
   /** As `StoreNode.ready`, but rejects early, and so that clients go on at another learner. */

@@ -92,7 +92,7 @@ export class ServedStore {
   identity: Identity;
   settings: StoreSettings;
   readonly #quota = new Quota(this);
-  readonly #catchingUp: CatchingUp;
+  readonly catchingUp: CatchingUp;
   /** The login of each call whose token was looked up, or null if there is none. So an open stream outlives its token. */
   readonly #logins = new WeakMap<Call, Login | null>();
   /** The fields of a header other than its revision, encoded. */
@@ -105,7 +105,7 @@ export class ServedStore {
     this.ports = ports;
     this.traffic = new Traffic(node.ports.clock);
     this.leader = new LeaderCheck(node, () => ports.deafness());
-    this.#catchingUp = new CatchingUp(node, () => ports.isBehindOthers(node.log));
+    this.catchingUp = new CatchingUp(node, () => ports.isBehindOthers(node.log));
   }
 
   /** The header of an answer as of this revision; by default, of the present one. */
@@ -175,7 +175,7 @@ export class ServedStore {
   /** Resolves once the caller may read. Nothing is then older than what this learner showed before its start, or than the login. */
   async catchUp(call: Call, consistency: Consistency): Promise<void> {
     this.leader.require(call);
-    if (!this.node.isCurrent) await this.#catchingUp.ready(call.timeoutMs);
+    if (!this.node.isCurrent) await this.catchingUp.ready(call.timeoutMs);
     if (consistency === 'linearizable' || this.#isBehindToken(call)) {
       await this.node.barrier(call.timeoutMs);
       // One barrier catches up with any login, whatever the token claims (R13).

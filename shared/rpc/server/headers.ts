@@ -130,6 +130,10 @@ export class RequestHeaders {
     return this.#fields === 0;
   }
 
+  get isOfGrpcJs(): boolean {
+    return this.get('user-agent')?.includes('grpc-node-js') === true;
+  }
+
   /** The first value of a field of `metadata`. */
   get(name: string): string | undefined {
     for (const field of this.metadata) if (field.name === name) return field.value;

@@ -4,6 +4,7 @@ import type { Timing } from '../../base/timing.ts';
 import type { ServerLimits } from './limits.ts';
 import type { Output } from './output.ts';
 import { reset } from './socket.ts';
+import { unwrittenBytes } from './tls-writes.ts';
 
 /** If no more was ever sent, what the system may keep of it does not matter. */
 const LITTLE_BYTES = 64 * 1024;
@@ -79,7 +80,7 @@ export class Pulse {
   #hasMoved(): boolean {
     const { writableLength, bytesWritten } = this.#socket;
     const taken = bytesWritten - writableLength;
-    const left = (this.#socket as Handled)._handle?.writeQueueSize ?? 0;
+    const left = ((this.#socket as Handled)._handle?.writeQueueSize ?? 0) + unwrittenBytes(this.#socket);
     const hasMoved = this.#hadWaiting && (taken !== this.#taken || left !== this.#left);
     this.#taken = taken;
     this.#left = left;

@@ -52,6 +52,8 @@ export interface GrpcServerOptions {
   readonly log?: Log;
   /** The trailers of a status that the transport makes. Default: none. */
   readonly errorFields?: (code: number, isHandled: boolean) => Fields;
+  /** Until this resolves, connections get no answer, so clients with several addresses use the others. Default: none waits. */
+  readonly opening?: Promise<void> | undefined;
   /** A connection was refused or ended, because it went beyond a limit or broke the protocol. */
   readonly onRefused?: (peer: string, why: string, refusal: Refusal) => void;
 }
@@ -79,6 +81,8 @@ export class GrpcServer {
   readonly #sockets = new Set<Socket>();
   /** With TLS: those whose handshake has not ended, by their ends. */
   readonly #greeting = new Map<string, Socket>();
+  /** The connections that wait for `opening`, and how each goes on. It is undefined once the server is open. */
+  #waiting: Map<Socket, () => void> | undefined;
   /** What `connectionsMax` limits. A port for members has its own. */
   readonly #open: { count: number };
   readonly #shortage: Shortage;
@@ -141,6 +145,19 @@ export class GrpcServer {
     this.#server.on('connection', (socket: Socket) => {
       this.#accept(socket, tls === undefined);
     });
+    this.#waiting = options.opening && new Map();
+    void options.opening?.then(() => {
+      const waiting = [...(this.#waiting?.values() ?? [])];
+      this.#waiting = undefined;
+      for (const serve of waiting) serve();
+    });
+  }
+
+  #whenOpen(socket: Socket, serve: () => void): void {
+    if (this.#waiting === undefined) return serve();
+    this.#waiting.set(socket, serve);
+    // An error is followed by `close`.
+    socket.on('error', ignore).once('close', () => this.#waiting?.delete(socket));
   }
 
   /** New connections use these keys and certificates. Those that are open stay. */
@@ -166,8 +183,10 @@ export class GrpcServer {
         return;
       }
       boundWrites(socket, this.#options.members === 'only');
-      if (socket.alpnProtocol === 'http/1.1') this.#options.onHttp1?.(socket, identity);
-      else this.#serve(socket, socket.alpnProtocol === 'h2', identity);
+      this.#whenOpen(socket, () => {
+        if (socket.alpnProtocol === 'http/1.1') this.#options.onHttp1?.(socket, identity);
+        else this.#serve(socket, socket.alpnProtocol === 'h2', identity);
+      });
     });
     // Node leaves connections open that never come to speak TLS.
     server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: Socket) => {
@@ -207,7 +226,7 @@ export class GrpcServer {
     retire();
     this.#timers.push(everyMs(realClock, RETIRE_MS, retire));
     // They have no calls.
-    for (const socket of this.#greeting.values()) socket.destroy();
+    for (const socket of [...this.#greeting.values(), ...(this.#waiting?.keys() ?? [])]) socket.destroy();
     const late = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy();
       for (const socket of this.#sockets) socket.destroy();
@@ -262,7 +281,7 @@ export class GrpcServer {
       this.#sockets.delete(socket);
       if (this.#greeting.get(ends) === socket) this.#greeting.delete(ends);
     });
-    if (isPlain) this.#serve(socket, false);
+    if (isPlain) this.#whenOpen(socket, () => this.#serve(socket, false));
     else this.#greeting.set(ends, socket);
   }
 
@@ -317,11 +336,7 @@ function endsOf(socket: Socket): string {
 
 /** Such calls must end first: after GOAWAY, the client's next ping would end them (grpc-node issue 3068). A watch of health never ends. */
 function hasCallsOfGrpcJs({ calls }: Connection): boolean {
-  return [...calls.values()].some(
-    ({ headers }) =>
-      !headers.path.startsWith('/grpc.') &&
-      headers.metadata.some(({ name, value }) => name === 'user-agent' && value.includes('grpc-node-js')),
-  );
+  return [...calls.values()].some(({ headers }) => !headers.path.startsWith('/grpc.') && headers.isOfGrpcJs);
 }
 
 /** The message of an error of OpenSSL has addresses and source lines around its reason. */

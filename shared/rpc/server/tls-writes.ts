@@ -11,6 +11,7 @@ const LARGE_PIECE_BYTES = 1024 * 1024;
 export const LARGE_WRITERS_MAX = 32;
 
 let largeWriters = 0;
+const unwritten = new WeakMap<Writable, readonly Buffer[]>();
 
 type Chunks = { chunk: Buffer | string; encoding: BufferEncoding }[];
 type Done = (error?: Error | null) => void;
@@ -23,6 +24,7 @@ export function boundWrites(socket: Writable, isMember: boolean): void {
     const rest = chunks
       .map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk))
       .reverse();
+    unwritten.set(socket, rest);
     const next: Done = (error) => {
       if (error instanceof Error || rest.length === 0) {
         done(error);
@@ -41,6 +43,11 @@ export function boundWrites(socket: Writable, isMember: boolean): void {
     if (chunks.reduce((sum, { chunk }) => sum + chunk.length, 0) <= PIECE_BYTES) writev(chunks, done);
     else inPieces(chunks, done);
   };
+}
+
+/** The bytes of the write in progress whose pieces have yet to begin. They fall while a slow reader takes a large write. */
+export function unwrittenBytes(socket: Writable): number {
+  return unwritten.get(socket)?.reduce((sum, { length }) => sum + length, 0) ?? 0;
 }
 
 /** A connection counts until it closes, as Node keeps the buffer. */

@@ -1,5 +1,7 @@
 /** Goal: a learner that is catching up sends the clients of a store on, if there is another learner. Method: fake acceptors hold slots back. */
 import { afterEach, expect, test } from '@jest/globals';
+import { CatchingUp } from '../../../services/learner/etcd/catching-up.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { noOp, LearnerCluster } from '../../support/learner.ts';
 import { until } from '../../support/until.ts';
@@ -27,4 +29,15 @@ test('calls wait while it is alone, are sent on while another one is there, and 
   cluster.vote(storeLog(1), 0, [noOp()]);
   await until(() => replica.progress(storeLog(1))?.next === 2);
   expect(await get()).toHaveProperty('header.revision');
+});
+
+test.each([
+  ['once it has caught up', [false, false, true], [true, true]],
+  ['once no other learner can serve', [false, false], [true, false]],
+])('a learner lets clients in %s', async (_, catchesUp, isBehindOthers) => {
+  const clock = { now: () => 0, after: (_ms, run) => (queueMicrotask(run), () => undefined) };
+  const ready = () => (catchesUp.shift() ? Promise.resolve() : Promise.reject(new Error('late')));
+  const node = { ports: { clock, timing: DEFAULT_TIMING }, ready, isStopped: false };
+  await new CatchingUp(node, () => isBehindOthers.shift()).untilUseful();
+  expect([catchesUp, isBehindOthers]).toEqual([[], []]);
 });

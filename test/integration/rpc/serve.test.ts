@@ -22,6 +22,8 @@ import type { RunningServer, ServeOptions } from '../../../shared/rpc/serve.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { call as rawCall, RawClient, request } from '../../support/raw-client.ts';
+import { FRAME } from '../../../shared/rpc/server/frames.ts';
 import { until } from '../../support/until.ts';
 import { Pieces } from '../../../shared/wire/calls.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
@@ -338,6 +340,30 @@ describe('a server', () => {
     release({ say: 'finished' });
     await expect(slow).resolves.toEqual({ say: 'finished' });
     await closed;
+  });
+
+  test('serves a call that was on its way when it began to end', async () => {
+    const server = await start();
+    const client = new RawClient(server.port);
+    await client.next(FRAME.settings);
+    const closed = server.close(60_000);
+    await client.next(FRAME.goAway);
+    client.send(rawCall(1, Echo.say.path), request(1, Buffer.from('{"say":"late"}')));
+    expect((await client.next(FRAME.data)).payload.toString()).toContain('late');
+    client.socket.destroy();
+    await closed;
+  });
+
+  test('answers no connection before it opens, and then serves those that have waited', async () => {
+    const { promise: opening, resolve: open } = Promise.withResolvers<void>();
+    const [server, other] = [await start({}, { opening }), await start()];
+    const client = new RawClient(server.port);
+    client.send(rawCall(1, Echo.say.path), request(1, Buffer.from('{"say":"early"}')));
+    await to(other).unary(Echo.say, { say: 'a later call elsewhere is answered first' }, call);
+    expect(client.frames).toEqual([]);
+    open();
+    expect((await client.next(FRAME.data)).payload.toString()).toContain('early');
+    client.socket.destroy();
   });
 
   test('cuts off a call that does not finish within the grace, and says why', async () => {

@@ -70,6 +70,7 @@ export class StoreServer {
   #pages: readonly RunningServer[] | undefined;
   /** False for a store that is moving here, until it has caught up. */
   #hasArrived: boolean;
+  #opening: Promise<void> | undefined;
   #url: string | undefined;
   #isPublishing = false;
   #isStopped = false;
@@ -184,7 +185,8 @@ export class StoreServer {
         this.url,
       ),
     );
-    const servers = await this.#listen(listen, { ...serving, setting: '--etcd-listen' });
+    this.#opening ??= store.catchingUp.untilUseful();
+    const servers = await this.#listen(listen, { ...serving, opening: this.#opening, setting: '--etcd-listen' });
     this.#servers = servers;
     this.#url = this.urlAt(listen.map((at, index) => ({ ...at, port: servers[index]?.port ?? 0 })));
     const etcd = servers.map(({ address }) => address).join();
@@ -230,7 +232,7 @@ export class StoreServer {
   /** At all addresses, or at none. */
   async #listen(
     listen: readonly ListenUrl[],
-    serving: Pick<ServeOptions, 'services' | 'setting'>,
+    serving: Pick<ServeOptions, 'services' | 'setting' | 'opening'>,
   ): Promise<RunningServer[]> {
     const { host } = this.#ports;
     const [callCounts, tenant] = [this.#callCounts, this.node.log];

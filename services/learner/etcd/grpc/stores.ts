@@ -223,7 +223,11 @@ export class Stores {
     const [known] = node.machine.status([log]);
     const isBehind = node.missing.has(log) || (known !== undefined && known.applied <= known.head);
     return (
-      isBehind && others().length > 0 && node.followed.stopOf(log) === undefined && !node.missing.isLost(log, others())
+      !this.#isStopped &&
+      isBehind &&
+      others().length > 0 &&
+      node.followed.stopOf(log) === undefined &&
+      !node.missing.isLost(log, others())
     );
   }
 
