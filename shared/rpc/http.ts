@@ -10,6 +10,7 @@ import { Server as TlsServer } from 'node:tls';
 import type { TlsOptions, TLSSocket } from 'node:tls';
 import { memoryOf } from '../base/budget.ts';
 import type { Memory, Permit } from '../base/budget.ts';
+import { Fifo } from '../base/fifo.ts';
 import type { Log } from '../base/log.ts';
 import { Shortage } from '../base/shortage.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
@@ -219,6 +220,8 @@ export class Http1Exchange extends Exchange {
   readonly response: ServerResponse;
   /** Of the parts of the answer that have not left. */
   readonly #permits = new Set<Permit>();
+  /** Writes, of which the first is under way. Node would join the writes of one tick into one chunk. */
+  readonly #writes = new Fifo<() => void>();
 
   /** `identity`: what was given to `take` with the connection. */
   constructor(request: IncomingMessage, response: ServerResponse, identity: unknown, resources: Resources) {
@@ -249,16 +252,19 @@ export class Http1Exchange extends Exchange {
     if (this.isClosed) return;
     const permit = this.resources.memory.answers.force(bytes.length);
     this.#permits.add(permit);
-    this.response.write(bytes, (error) => {
+    const onWritten = (error?: Error | null): void => {
       if (error) return;
       this.#permits.delete(permit);
       permit.release();
+      this.#writes.shift();
+      this.#writes.peek()?.();
       onSent?.();
-    });
+    };
+    this.#enqueue(() => this.response.write(bytes, onWritten));
   }
 
   end(): void {
-    this.response.end();
+    this.#enqueue(() => this.response.end());
   }
 
   protected abort(): void {
@@ -275,5 +281,10 @@ export class Http1Exchange extends Exchange {
     } finally {
       this.request.resume();
     }
+  }
+
+  #enqueue(write: () => void): void {
+    this.#writes.push(write);
+    if (this.#writes.length === 1) write();
   }
 }

@@ -126,19 +126,18 @@ describe.each(Object.entries(VERSIONS))('by %s', (_, send) => {
 });
 
 test('each answer of a watch is one chunk of HTTP/1.1, however large', async () => {
+  const value = base64('v'.repeat(1_000_000));
+  const put = VERSIONS['HTTP/1.1']('POST', '/v3/kv/put', {});
+  put.body.end(JSON.stringify({ key: base64('k'), value }));
+  await text((await put.answer).body);
   const [host, port] = store.address.split(':');
   const socket = connect(Number(port), host).setEncoding('latin1');
-  const create = JSON.stringify({ create_request: { key: base64('k') } });
+  const create = JSON.stringify({ create_request: { key: base64('k'), start_revision: 1 } });
   socket.write(
     `POST /v3/watch HTTP/1.1\r\nhost: ${store.address}\r\ncontent-length: ${create.length}\r\n\r\n${create}`,
   );
   let seen = '';
   socket.on('data', (more: string) => (seen += more));
-  await until(() => seen.includes('"created":true'));
-  const value = base64('v'.repeat(1_000_000));
-  const put = VERSIONS['HTTP/1.1']('POST', '/v3/kv/put', {});
-  put.body.end(JSON.stringify({ key: base64('k'), value }));
-  await text((await put.answer).body);
   await until(() => seen.length > value.length && seen.endsWith('\n\r\n'));
   socket.destroy();
   // Lines with the length of a chunk alternate with its content.

@@ -32,11 +32,11 @@ export function compileGo(folder: string): string {
   return join(folder, 'synod-go-client');
 }
 
-/** Makes a virtual environment in a folder, with the packages of the examples in Python. Returns its Python. */
-export function installPython(folder: string): string {
+/** Makes a virtual environment in a folder, with the requirements of a program in Python. Returns its Python. */
+export function installPython(folder: string, source = join(EXAMPLES, 'python')): string {
   const python = join(folder, 'bin', 'python3');
   runOrThrow('python3', ['-m', 'venv', folder], { cwd: ROOT });
-  runOrThrow(python, ['-m', 'pip', 'install', '-r', join(EXAMPLES, 'python', 'requirements.txt')]);
+  runOrThrow(python, ['-m', 'pip', 'install', '-r', join(source, 'requirements.txt')]);
   return python;
 }
 
