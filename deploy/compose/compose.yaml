@@ -207,6 +207,7 @@ services:
       <<: *node
       SYNOD_TO: ${SYNOD_TO:-/data/backup}
       AWS_ENDPOINT_URL:
+      AWS_S3_ADDRESSING_STYLE:
       AWS_REGION:
       AWS_ACCESS_KEY_ID:
       AWS_SECRET_ACCESS_KEY:

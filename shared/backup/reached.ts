@@ -6,18 +6,20 @@ import { decodeEntry } from '../machine/entry.ts';
 import { isStoreLog } from '../machine/stores.ts';
 import { readChosen } from '../replica/parts.ts';
 import type { Catalog } from './catalog.ts';
+import { fetchAhead } from './fetch-ahead.ts';
 import { readFile, unlessLost } from './file.ts';
 import { revisionsOf } from './route.ts';
+import type { Target } from './target.ts';
 
 /**
  * By log, a revision near the newest in the backup, without a second replay: that of the last snapshot, and after it one
  * for each request, and the leap of each install. The margin of a restore covers the rest, and what damaged files hide.
  */
 export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): Promise<Map<string, number>> {
-  const { target, cluster, chains } = catalog;
+  const { cluster, chains } = catalog;
   const base = chains.flatMap(({ bases }) => bases).at(-1);
   const reached = (base && (await revisionsOf(catalog, base).catch(unlessLost))) ?? new Map<string, number>();
-  const scan = async (name: string): Promise<void> => {
+  const scan = async (target: Target, name: string): Promise<void> => {
     let log = '';
     for await (const { $case, value } of readFile(target, name, cluster)) {
       signal?.throwIfAborted();
@@ -31,8 +33,8 @@ export async function reachedRevisions(catalog: Catalog, signal?: AbortSignal): 
         );
     }
   };
-  for (const { number, name } of chains.flatMap(({ segments }) => segments))
-    if (number > (base?.number ?? 0)) await scan(name).catch(unlessLost);
+  const later = chains.flatMap(({ segments }) => segments).filter(({ number }) => number > (base?.number ?? 0));
+  for await (const [{ name }, target] of fetchAhead(catalog.target, later)) await scan(target, name).catch(unlessLost);
   return reached;
 }
 

@@ -10,6 +10,7 @@ import type { ChosenBatch } from '../replica/types.ts';
 import type { CatchUpHeader } from '../wire/gen/synod/v1/learner.ts';
 import type { Catalog } from './catalog.ts';
 import { readFile } from './file.ts';
+import type { Target } from './target.ts';
 
 /** The digest that a log had at a learner, by the name of the file that says so. */
 export interface Digest extends Pick<CatchUpHeader, 'to' | 'digest'> {
@@ -52,12 +53,12 @@ export class Replay {
   }
 
   /** Rejects with DATA_LOSS or NOT_FOUND if the file is not as it was written, and names it. */
-  async take(file: string): Promise<void> {
+  async take(file: string, target: Target = this.#catalog.target): Promise<void> {
     const { wants = () => true, signal, onRead } = this.#options;
     let header: CatchUpHeader | undefined;
     let copy: CopyIn | undefined;
     try {
-      for await (const { $case, value } of readFile(this.#catalog.target, file, this.#catalog.cluster)) {
+      for await (const { $case, value } of readFile(target, file, this.#catalog.cluster)) {
         signal?.throwIfAborted();
         if ($case === 'batch') {
           onRead?.(value.values.length);

@@ -11,6 +11,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { ReplicaIdentity } from '../replica/types.ts';
 import { isoTime } from './catalog.ts';
 import type { Catalog, Segment } from './catalog.ts';
+import { fetchAhead } from './fetch-ahead.ts';
 import { isLost } from './file.ts';
 import { Replay } from './replay.ts';
 import type { ReplayOptions } from './replay.ts';
@@ -84,9 +85,9 @@ async function fill(catalog: Catalog, store: Replica, how: Rebuild): Promise<Reb
     .catch(advise('If that file is moved away, an earlier snapshot is used, if there is one'));
   for (const log of how.expected?.keys() ?? []) replay.compare(log);
   let point: Segment | undefined;
-  for (const segment of segments) {
+  for await (const [segment, target] of fetchAhead(catalog.target, segments)) {
     const before = point && `The last point before it: --at ${isoTime(point.time)}`;
-    await replay.take(segment.name).catch(advise(before ?? 'The snapshot before it cannot be used without it'));
+    await replay.take(segment.name, target).catch(advise(before ?? 'The snapshot before it cannot be used without it'));
     if (segment.name < base.point.name) continue;
     point = segment;
     if (isReached()) break;

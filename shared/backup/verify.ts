@@ -4,6 +4,7 @@
  */
 import { isStoreLog } from '../machine/stores.ts';
 import type { Base, Catalog, Segment } from './catalog.ts';
+import { fetchAhead } from './fetch-ahead.ts';
 import { isLost, readIndex } from './file.ts';
 import type { Digest } from './replay.ts';
 import { rebuild } from './restore.ts';
@@ -58,9 +59,10 @@ export async function verify(catalog: Catalog, work: Work & Pick<Rebuild, 'wants
     }
   }
   // A replay ends at its first fault, and there may be more.
-  for (const segment of catalog.chains.flatMap(({ segments }) => segments)) {
+  const unread = catalog.chains.flatMap(({ segments }) => segments).filter((segment) => !replayed.has(segment));
+  for await (const [{ name }, target] of fetchAhead(catalog.target, unread)) {
     work.signal?.throwIfAborted();
-    if (!replayed.has(segment)) await readIndex(catalog.target, segment.name, catalog.cluster).catch(note);
+    await readIndex(target, name, catalog.cluster).catch(note);
   }
   return { sound, faults };
 }

@@ -7,6 +7,7 @@ import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { scratch } from '../support/cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { eventually } from '../support/until.ts';
+import { useOnly } from './aws-env.ts';
 
 export const WEED = process.env['SYNOD_TEST_WEED'];
 export const BUCKET = 'backups';
@@ -20,17 +21,19 @@ export interface S3Server {
 
 export async function startS3(): Promise<S3Server> {
   const folder = scratch();
-  const [accessKey, secretKey] = ['synod', 'secret-of-the-test'];
+  const flags = ['s3', 'master', 'volume', 'filer'].flatMap((part) => [`-${part}.port`, `-${part}.port.grpc`]);
+  const ports = await freePorts(flags.length);
+  const endpoint = `http://127.0.0.1:${ports[0]!}`;
+  const env = useOnly(endpoint);
+  const { AWS_ACCESS_KEY_ID: accessKey, AWS_SECRET_ACCESS_KEY: secretKey } = env;
   const config = join(folder.path, 's3.json');
   const identity = { name: 'synod', credentials: [{ accessKey, secretKey }], actions: ['Admin'] };
   writeFileSync(config, JSON.stringify({ identities: [identity] }));
-  const flags = ['s3', 'master', 'volume', 'filer'].flatMap((part) => [`-${part}.port`, `-${part}.port.grpc`]);
-  const ports = await freePorts(flags.length);
   const child = spawn(
     WEED!,
     [
       ...['server', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false', `-dir=${folder.path}`],
-      ...['-s3', `-s3.config=${config}`, '-s3.port.iceberg=0', '-master.volumeSizeLimitMB=256', '-volume.max=16'],
+      ...['-s3', `-s3.config=${config}`, '-s3.port.iceberg=0', '-master.volumeSizeLimitMB=256', '-volume.max=32'],
       ...['s3', 'filer'].map((part) => `-${part}.localSocket=${join(folder.path, `${part}.sock`)}`),
       ...flags.map((flag, at) => `${flag}=${ports[at]!}`),
     ],
@@ -39,18 +42,6 @@ export async function startS3(): Promise<S3Server> {
   let said = '';
   child.stderr.on('data', (text) => (said = (said + String(text)).slice(-2_000)));
   const ended = once(child, 'close');
-  const endpoint = `http://127.0.0.1:${ports[0]!}`;
-  const env = {
-    AWS_ENDPOINT_URL_S3: endpoint,
-    AWS_REGION: 'us-east-1',
-    AWS_ACCESS_KEY_ID: accessKey,
-    AWS_SECRET_ACCESS_KEY: secretKey,
-    AWS_EC2_METADATA_DISABLED: 'true',
-    AWS_CONFIG_FILE: join(folder.path, 'none'),
-    AWS_SHARED_CREDENTIALS_FILE: join(folder.path, 'none'),
-  };
-  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) Reflect.deleteProperty(process.env, name);
-  Object.assign(process.env, env);
   const client = new S3Client({ endpoint, forcePathStyle: true });
   const stop = async (): Promise<void> => {
     client.destroy();

@@ -16,3 +16,4 @@ export {
   S3ServiceException,
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
+export { getProfileName, parseKnownFiles } from '@smithy/core/config';

@@ -1,28 +1,20 @@
-/** A backup in S3, or in a server that speaks its protocol. The library finds the endpoint and the credentials. */
+/** A backup in S3, or in a server that speaks its protocol. */
+import { hash } from 'node:crypto';
 import { extname } from 'node:path/posix';
-import { messageOf, SynodError } from '../../base/errors.ts';
+import { SynodError } from '../../base/errors.ts';
 import { inPieces } from './pieces.ts';
 import type { Content, StoredFile, Target } from './port.ts';
+import { createClient } from './s3-client.ts';
+import { failing } from './s3-errors.ts';
 import * as s3 from './s3-library.ts';
 
 /** One part is in memory at a time. S3 takes 10,000 of them, so a file can have 156 GiB. */
 export const PART_BYTES = 16 * 1024 * 1024;
-/** The library would wait for ever for a server that has gone silent. */
-const TIMEOUTS = { connectionTimeout: 10_000, socketTimeout: 60_000 };
 
 /** `prefix` is empty, or ends with a slash. */
-export function s3Target(Bucket: string, prefix: string): Target {
+export async function s3Target(Bucket: string, prefix: string): Promise<Target> {
   const where = `s3://${Bucket}/${prefix}`.slice(0, -1);
-  const { AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 } = process.env;
-  const client = new s3.S3Client({
-    region: [AWS_REGION, AWS_DEFAULT_REGION].find(Boolean) ?? 'us-east-1',
-    followRegionRedirects: true,
-    // Other servers than Amazon's seldom have a name in DNS for each bucket, and not all know its newer checksums.
-    forcePathStyle: [AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL].some(Boolean),
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-    requestHandler: TIMEOUTS,
-  });
+  const client = await createClient();
   const objectOf = (name: string): { Bucket: string; Key: string } => ({ Bucket, Key: prefix + name });
   const ownFiles = { Bucket, Prefix: prefix, Delimiter: '/' };
 
@@ -47,7 +39,7 @@ export function s3Target(Bucket: string, prefix: string): Target {
       try {
         for await (const Body of inPieces(content, PART_BYTES)) {
           if (UploadId === undefined && Body.length < PART_BYTES) {
-            await client.send(new s3.PutObjectCommand({ ...object, Body })).catch(failed);
+            await client.send(new s3.PutObjectCommand({ ...object, ...withChecksum(Body) })).catch(failed);
             return;
           }
           if (UploadId === undefined) {
@@ -56,7 +48,7 @@ export function s3Target(Bucket: string, prefix: string): Target {
             ({ UploadId } = await client.send(new s3.CreateMultipartUploadCommand(object)).catch(failed));
           }
           if (Body.length === 0) break;
-          const part = { ...object, UploadId, PartNumber: Parts.length + 1, Body };
+          const part = { ...object, UploadId, PartNumber: Parts.length + 1, ...withChecksum(Body) };
           const { ETag } = await client.send(new s3.UploadPartCommand(part)).catch(failed);
           Parts.push({ PartNumber: part.PartNumber, ETag });
         }
@@ -114,18 +106,7 @@ export function s3Target(Bucket: string, prefix: string): Target {
   };
 }
 
-/** Throws UNAVAILABLE for what may pass, and FAILED_PRECONDITION for what needs a person. */
-function failing(what: string): (error: unknown) => never {
-  return (error) => {
-    const isAnswer = error instanceof s3.S3ServiceException;
-    const status = isAnswer ? (error.$metadata.httpStatusCode ?? 0) : 0;
-    const isRefused = status >= 300 && status < 500 && ![408, 409, 429].includes(status);
-    const passes = !isRefused || (isAnswer && ['RequestTimeout', 'NoSuchUpload', 'ExpiredToken'].includes(error.name));
-    const lacksCredentials = error instanceof Error && error.name === 'CredentialsProviderError';
-    const advice = status === 403 || lacksCredentials ? '. Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY' : '';
-    // A name with several addresses fails with one error for each, and no text of its own.
-    const said = messageOf(error instanceof AggregateError ? error.errors[0] : error).replace(/\.$/, '');
-    const text = `cannot ${what}: ${said}${isAnswer ? ` (${error.name})` : ''}${advice}`;
-    throw new SynodError(passes ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', text, 'none', error);
-  };
+/** A bucket with Object Lock refuses an upload without a checksum, and MD5 is the one that all servers know. */
+function withChecksum(Body: Buffer): { Body: Buffer; ContentMD5: string } {
+  return { Body, ContentMD5: hash('md5', Body, 'base64') };
 }

@@ -3,7 +3,13 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CreateMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
+import {
+  CreateBucketCommand,
+  CreateMultipartUploadCommand,
+  HeadObjectCommand,
+  ListMultipartUploadsCommand,
+  PutObjectLockConfigurationCommand,
+} from '@aws-sdk/client-s3';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { openTarget } from '../../../shared/backup/target.ts';
 import type { Target } from '../../../shared/backup/target.ts';
@@ -43,6 +49,25 @@ import type { S3Server } from '../s3-server.ts';
     for (const prefix of ['prod/', 'prod-2', 'prod/below'])
       await (await open(`${BUCKET}/${prefix}`)).put(`${prefix.length}.log`, [Buffer.from('abc')]);
     expect(await (await open(`${BUCKET}/prod`)).list()).toEqual([{ name: '5.log', bytes: 3 }]);
+  });
+
+  test('a bucket with Object Lock takes small and large files, and they can be replaced and removed', async () => {
+    const Bucket = 'locked';
+    const Rule = { DefaultRetention: { Mode: 'COMPLIANCE', Days: 1 } } as const;
+    await server.client.send(new CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: true }));
+    await server.client.send(
+      new PutObjectLockConfigurationCommand({
+        Bucket,
+        ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled', Rule },
+      }),
+    );
+    const target = await open(Bucket);
+    for (const text of ['old', 'new']) await target.put('small.log', [Buffer.from(text)]);
+    await target.put('large.log', [Buffer.alloc(PART_BYTES + 1)]);
+    const head = await server.client.send(new HeadObjectCommand({ Bucket, Key: 'small.log' }));
+    expect([head.ObjectLockMode, String(await bytesOf(target.get('small.log')))]).toEqual(['COMPLIANCE', 'new']);
+    await target.remove('small.log');
+    expect(await target.list()).toEqual([{ name: 'large.log', bytes: PART_BYTES + 1 }]);
   });
 
   test('lists more files than one page has', async () => {

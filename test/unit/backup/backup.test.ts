@@ -10,8 +10,10 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import type { Follower } from '../../../services/backup/follower.ts';
 import { parseTime } from '../../../services/cli/time.ts';
 import { isoTime, readCatalog } from '../../../shared/backup/catalog.ts';
+import { AHEAD_BYTES, AHEAD_FILES, fetchAhead } from '../../../shared/backup/fetch-ahead.ts';
 import { readFile, writeFile } from '../../../shared/backup/file.ts';
 import type { Frame } from '../../../shared/backup/file.ts';
+import { reachedRevisions } from '../../../shared/backup/reached.ts';
 import { rebuild } from '../../../shared/backup/restore.ts';
 import { routeTo } from '../../../shared/backup/route.ts';
 import type { Point } from '../../../shared/backup/route.ts';
@@ -28,6 +30,7 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { BEGIN, Followed, putOf, STORE } from '../../support/followed.ts';
 import { synodctl } from '../../support/synodctl.ts';
+import { bytesOf } from '../../support/targets.ts';
 
 let root: string;
 let folder: string;
@@ -120,6 +123,62 @@ describe.each(['segment', 'snapshot'])('the replay of a large %s', (kind) => {
     });
     await expect(keysAt('newest')).rejects.toThrow(/could not be written: the disk is full$/);
     await expect(verify(await readCatalog(target), { scratch: root })).rejects.toThrow('the disk is full');
+  });
+});
+
+describe('segments are fetched ahead', () => {
+  /** Counts the reads that have begun and not ended. */
+  function counting(inner: Target): Target & { now: number; most: number } {
+    const counted = {
+      ...inner,
+      now: 0,
+      most: 0,
+      async *get(name: string): AsyncIterable<Uint8Array> {
+        counted.most = Math.max(counted.most, ++counted.now);
+        try {
+          yield* inner.get(name);
+        } finally {
+          counted.now--;
+        }
+      },
+    };
+    return counted;
+  }
+
+  test('by a restore, by verify, and by the search for the newest revisions', async () => {
+    const keys = Array.from({ length: AHEAD_FILES + 8 }, (_, at) => `k${10 + at}`);
+    await write(...keys);
+    const counted = counting(target);
+    target = counted;
+    const catalog = await readCatalog(target);
+    for (const read of [
+      async () => expect(await keysAt('newest')).toBe(['a', ...keys].join(' ')),
+      async () => expect((await verify(catalog, { scratch: root })).faults).toEqual([]),
+      async () => expect((await reachedRevisions(catalog)).get(STORE)).toBeGreaterThanOrEqual(2 + keys.length),
+    ]) {
+      counted.most = 0;
+      await read();
+      expect(counted).toMatchObject({ most: AHEAD_FILES, now: 0 });
+    }
+  });
+
+  test('and one that is gone beyond the wanted revision neither fails the restore nor leaves a read open', async () => {
+    await write('b', 'c', 'd');
+    const counted = counting(target);
+    const catalog = await readCatalog(counted);
+    rmSync(join(folder, catalog.chains[0]!.segments.at(-1)!.name));
+    const revision = await withStoreAt(catalog, { point: { revision: 3 }, scratch: root }, async (at) => at.revision);
+    expect([revision, counted.now]).toEqual([3, 0]);
+  });
+
+  test('only as far as they fit into memory, and a larger one is streamed', async () => {
+    const files = [0.5, 0.5, 0.5, 2, 0.1].map((part, at) => ({ name: String(at), bytes: part * AHEAD_BYTES }));
+    for (const { name } of files) await target.put(name, [Buffer.from(name)]);
+    const get = jest.spyOn(target, 'get');
+    const seen = [];
+    for await (const [{ name }, from] of fetchAhead(target, files))
+      seen.push(`${get.mock.calls.length} begun at ${String(await bytesOf(from.get(name)))}`);
+    expect(seen).toEqual(['2 begun at 0', '3 begun at 1', '3 begun at 2', '3 begun at 3', '5 begun at 4']);
   });
 });
 

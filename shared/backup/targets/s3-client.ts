@@ -1,0 +1,88 @@
+/**
+ * A client for S3 that is configured as the AWS CLI is. The SDK finds the endpoint, the credentials and the rules for retries. This file
+ * adds what only the CLI reads: AWS_DEFAULT_REGION, the CA bundle, the addressing style and proxies.
+ */
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { Agent as HttpAgent } from 'node:http';
+import { Agent as HttpsAgent } from 'node:https';
+import { messageOf, SynodError } from '../../base/errors.ts';
+import * as s3 from './s3-library.ts';
+
+/** Without these, the SDK would wait forever for a server that has gone silent. */
+const TIMEOUTS = { connectionTimeout: 10_000, socketTimeout: 60_000 };
+
+type Profile = Readonly<Record<string, string | undefined>>;
+
+/** Rejects with INVALID_ARGUMENT for a setting with which no request could succeed. Sends nothing. */
+export function createClient(): Promise<s3.S3Client> {
+  return configure().catch((error: unknown) => {
+    throw new SynodError('INVALID_ARGUMENT', `the settings for S3 are wrong: ${messageOf(error)}`, 'none', error);
+  });
+}
+
+async function configure(): Promise<s3.S3Client> {
+  const { env } = process;
+  const profile = await readProfile();
+  const style = firstSet(env['AWS_S3_ADDRESSING_STYLE'], profile['s3.addressing_style']) ?? 'auto';
+  if (!['auto', 'path', 'virtual'].includes(style))
+    throw new Error(`AWS_S3_ADDRESSING_STYLE (s3.addressing_style) must be auto, path or virtual, not "${style}"`);
+  const bundle = firstSet(env['AWS_CA_BUNDLE'], profile['ca_bundle']);
+  const ca = bundle === undefined ? undefined : await readBundle(bundle);
+  const connections = { keepAlive: true, proxyEnv: env };
+  const findEndpoint = async (): Promise<string | undefined> => client.config.serviceConfiguredEndpoint?.();
+  const client: s3.S3Client = new s3.S3Client({
+    region: firstSet(env['AWS_REGION'], env['AWS_DEFAULT_REGION'], profile['region']) ?? 'us-east-1',
+    followRegionRedirects: true,
+    // As in the CLI, `auto` means path style at a custom endpoint, which seldom has a DNS name for each bucket.
+    forcePathStyle: async () => (style === 'auto' ? (await findEndpoint()) !== undefined : style === 'path'),
+    // Many servers reject the SDK's CRC headers. Uploads carry Content-MD5 instead, and the files have checksums of their own.
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    requestHandler: {
+      ...TIMEOUTS,
+      // Given only options, the SDK would send large uploads through a new agent that has neither the bundle nor the proxy.
+      httpAgent: new HttpAgent(connections),
+      httpsAgent: new HttpsAgent({ ...connections, ca }),
+    },
+  });
+  // The SDK checks its settings only at the first request, where a wrong one would look like an outage.
+  const [endpoint] = await Promise.all([findEndpoint(), client.config.region()]);
+  if (endpoint !== undefined && !(/^https?:\/\//i.test(endpoint) && URL.canParse(endpoint)))
+    throw new Error(`AWS_ENDPOINT_URL (endpoint_url) must be a URL with https:// or http://, not "${endpoint}"`);
+  return client;
+}
+
+/** The SDK ignores a profile or a section that does not exist, and would send the backup to Amazon instead of the intended server. */
+async function readProfile(): Promise<Profile> {
+  const sections = await s3.parseKnownFiles({});
+  const name = s3.getProfileName({});
+  const profile = sections[name];
+  if (profile === undefined && name !== 'default')
+    throw new Error(`AWS_PROFILE names the profile "${name}", which neither the config nor the credentials file has`);
+  const services = profile?.['services'];
+  if (services !== undefined && sections[`services.${services}`] === undefined)
+    throw new Error(`the profile "${name}" names the section [services ${services}], which the config file lacks`);
+  return profile ?? {};
+}
+
+async function readBundle(file: string): Promise<string> {
+  try {
+    const text = await readFile(file, 'utf8');
+    // Node would take a file without any certificate in silence, and then trust no server.
+    new X509Certificate(text);
+    return text;
+  } catch (error) {
+    throw new Error(
+      `AWS_CA_BUNDLE (ca_bundle) must name a file with certificates in PEM. ${file}: ${messageOf(error)}`,
+      {
+        cause: error,
+      },
+    );
+  }
+}
+
+/** Compose and Kubernetes often pass a variable that is not set as an empty one. */
+function firstSet(...values: (string | undefined)[]): string | undefined {
+  return values.find(Boolean);
+}

@@ -1,0 +1,36 @@
+/** Tells the failures of S3 that may pass from those that need a person, and names the setting to check. */
+import { messageOf, SynodError } from '../../base/errors.ts';
+import * as s3 from './s3-library.ts';
+
+/** Each pattern is matched against the name, the code and the message of an error. The first match counts. */
+const WRONG_SETTINGS: readonly (readonly [pattern: RegExp, advice: string])[] = [
+  // Every provider has an error code of its own for this.
+  [/virtual.?host|path.?style|InvalidPathAccess|SecondLevelDomain/i, 'Set AWS_S3_ADDRESSING_STYLE=virtual'],
+  [
+    /^(CredentialsProviderError|InvalidAccessKeyId|SignatureDoesNotMatch) /,
+    'Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile or role that gives the credentials',
+  ],
+  [/^AccessDenied /, 'The credentials need the rights to list the bucket, and to get, put and delete its objects'],
+  [/^AuthorizationHeaderMalformed /, 'Check AWS_REGION'],
+  [/ (\w*SELF_SIGNED_CERT|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF))/, "Set AWS_CA_BUNDLE to a file with the server's CA"],
+  [/ERR_TLS_CERT_ALTNAME_INVALID|wrong version number|^EndpointError /, 'Check AWS_ENDPOINT_URL'],
+];
+
+/** The returned function throws UNAVAILABLE for what may pass, and FAILED_PRECONDITION for what needs a person. */
+export function failing(what: string): (error: unknown) => never {
+  return (error) => {
+    // A name with several addresses fails with one error for each, and has no message of its own.
+    const cause: unknown = error instanceof AggregateError ? error.errors[0] : error;
+    const { name = '', code = '', $metadata } = cause as Partial<s3.S3ServiceException & { code: string }>;
+    const message = messageOf(cause).trim().replace(/\.$/, '');
+    const [, advice] = WRONG_SETTINGS.find(([pattern]) => pattern.test(`${name} ${code} ${message}`)) ?? [];
+    const status = $metadata?.httpStatusCode ?? 0;
+    const isRefused = status >= 300 && status < 500 && ![408, 409, 429].includes(status);
+    const mayPass = isRefused
+      ? ['RequestTimeout', 'NoSuchUpload', 'ExpiredToken'].includes(name)
+      : advice === undefined;
+    const kind = error instanceof s3.S3ServiceException ? ` (${name})` : '';
+    const text = `cannot ${what}: ${message}${kind}${advice === undefined ? '' : `. ${advice}`}`;
+    throw new SynodError(mayPass ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', text, 'none', error);
+  };
+}
