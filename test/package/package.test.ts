@@ -5,8 +5,8 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { buildSync } from 'esbuild';
@@ -135,7 +135,7 @@ afterAll(async () => {
 
 describe('the installed package', () => {
   test('has no tests, sources, maps or tools of development', () => {
-    const files = filesIn(project);
+    const files = filesIn(project).filter((file) => !file.startsWith('docs/examples/bank/'));
     expect(files).toContain('dist/shared/client/index.d.ts');
     const OF_DEVELOPMENT = /(^|\/)test(\/|$)|\.test\.|(?<!\.d)\.ts$|\.map$|tsconfig|tsbuildinfo|eslint|prepare\.mjs/;
     expect(files.filter((file) => OF_DEVELOPMENT.test(file))).toEqual([]);
@@ -143,6 +143,28 @@ describe('the installed package', () => {
     expect(packages.filter((name) => /^(jest|typescript|eslint|prettier|ts-proto|esbuild|preact)$/.test(name))).toEqual(
       [],
     );
+  });
+
+  test('has every file that its manual links to', () => {
+    const pages = filesIn(project).filter((file) => /^(docs|deploy)\/(?!internals).*\.md$/.test(file));
+    const linked = pages.flatMap((page) =>
+      parsePage(readFileSync(join(installed, page), 'utf8'))
+        .links.filter(({ target }) => !/^(#|\w+:)/.test(target))
+        .map(({ target }) => join(dirname(page), target.replace(/#.*/, ''))),
+    );
+    expect(linked).toEqual(expect.arrayContaining(['deploy/monitoring/README.md', 'docs/examples/go/README.md']));
+    expect(linked.filter((file) => !existsSync(join(installed, file)))).toEqual([]);
+  });
+
+  test('has the units, alerts, dashboards and examples, and their programs run', () => {
+    const paths = ['deploy/systemd', 'deploy/monitoring', 'docs/examples', ':!deploy/monitoring/*.ts'];
+    const wanted = outputOf('git', ['ls-files', ...paths], join(folder, 'clone')).trim().split('\n');
+    expect(filesIn(project)).toEqual(expect.arrayContaining(wanted));
+    expect(run(join(installed, 'deploy/systemd/up.sh'), []).out).toContain('Usage: up.sh');
+    expect(outputOf(process.execPath, [join(installed, 'docs/examples/python/cluster.mjs'), '--help'])).toContain('--python');
+    cpSync(join(installed, 'docs/examples/bank'), join(project, 'bank'), { recursive: true });
+    const program = "console.log(Object.keys((await import('./bank/bank-2.ts')).machines).join())";
+    expect(outputOf(process.execPath, [saved('copied.mjs', program)])).toBe('bank\n');
   });
 
   test.each(['synod', 'synodctl'])('brings the command %s', (name) => {

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { prepare } from '../../../deploy/local/prepare.mjs';
+import { load } from '../../../bin/load.mjs';
 
 const at = (path) => fileURLToPath(new URL(path, import.meta.url));
 const HELP = `node docs/examples/python/cluster.mjs [flags]: acceptors 1 and 2 of Synod and 3 in Python, 2 proposers, 2 learners
@@ -32,8 +32,7 @@ if (flags.help) {
   process.exit(0);
 }
 
-await prepare();
-const { startCluster } = await import('../../../dist/services/local/cluster.js');
+const { startCluster } = await load('services/local/cluster.js');
 const folder = mkdtempSync(join(tmpdir(), 'synod-python-'));
 const say = (line) => process.stdout.write(`${line}\n`);
 const ended = new Promise((resolve) => {
