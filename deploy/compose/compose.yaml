@@ -39,6 +39,11 @@ x-own: &own
   target: /member
   read_only: true
 
+# synodctl keeps temporary files here. A tmpfs would count against mem_limit, and `backup verify` restores a whole cluster.
+x-tmp: &tmp
+  type: volume
+  target: /tmp
+
 x-member: &member
   <<: *role
   working_dir: /member
@@ -196,6 +201,7 @@ services:
     command: [status]
     volumes:
       - { <<: *own, volume: { subpath: cluster/operator, nocopy: true } }
+      - *tmp
 
   # In the volume `backup`, it helps against mistakes, and not against a lost machine or `down --volumes`. For S3, export SYNOD_TO and
   # the variables below. To encrypt, mount a key and set SYNOD_KEY_FILE.
@@ -215,6 +221,7 @@ services:
     volumes:
       - { <<: *own, volume: { subpath: cluster/operator, nocopy: true } }
       - backup:/data
+      - *tmp
 
   console:
     <<: *member

@@ -19,14 +19,17 @@ export interface KubeObject {
 export interface Release {
   readonly name?: string;
   readonly namespace?: string;
+  /** The directory of another chart to render, such as one that depends on Synod's. */
+  readonly chart?: string;
   /** As for `--set`: `acceptors.replicas=5`. */
   readonly values?: readonly string[];
 }
 
 /** The objects of an install, without the test. Throws with Helm's words where it refuses. */
-export function render(root: string, { name = 'synod', namespace = 'synod', values = [] }: Release): KubeObject[] {
+export function render(root: string, release: Release): KubeObject[] {
+  const { name = 'synod', namespace = 'synod', chart = join(root, CHART), values = [] } = release;
   const flags = ['--namespace', namespace, '--skip-tests', ...values.flatMap((each) => ['--set', each])];
-  const { status, stdout, stderr, error } = spawnSync('helm', ['template', name, join(root, CHART), ...flags], {
+  const { status, stdout, stderr, error } = spawnSync('helm', ['template', name, chart, ...flags], {
     encoding: 'utf8',
   });
   if (status !== 0) throw new Error(`helm template: ${error?.message ?? stderr}`);

@@ -34,8 +34,10 @@ test("the service of Compose starts only if it is named, with the operator's fol
     command: ['backup'],
     read_only: true,
     environment: { SYNOD_TO: '${SYNOD_TO:-/data/backup}', AWS_SECRET_ACCESS_KEY: null },
-    volumes: [{ read_only: true, volume: { subpath: 'cluster/operator' } }, 'backup:/data'],
+    volumes: [{ read_only: true, volume: { subpath: 'cluster/operator' } }, 'backup:/data', { target: '/tmp' }],
   });
+  for (const name of ['backup', 'ctl'])
+    expect(services[name]).toHaveProperty('volumes', expect.arrayContaining([{ type: 'volume', target: '/tmp' }]));
 });
 
 rendering('the component', () => {
@@ -47,7 +49,7 @@ rendering('the component', () => {
     expect(spec).toMatchObject({ replicas: 1, strategy: { type: 'Recreate' } });
     expect([...notRestricted(pod), ...notHardened(pod)]).toEqual([]);
     expect(pod).toMatchObject({ serviceAccountName: 'team-synod-backup', priorityClassName: 'team-synod' });
-    expect(pod.volumes!.map(({ secret }) => secret!.secretName)).toEqual([
+    expect(pod.volumes!.flatMap(({ secret }) => secret?.secretName ?? [])).toEqual([
       'team-synod-operator-tls',
       'synod-backup-key',
     ]);

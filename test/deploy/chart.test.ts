@@ -3,15 +3,40 @@
  * rendered with one set of values and another. render.test.ts shows that its objects are those which the other tests check.
  */
 import { spawnSync } from 'node:child_process';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { expect, test } from '@jest/globals';
+import type { IPodSpec, IPodTemplateSpec, IService } from 'kubernetes-models/v1';
 import { CHART } from '../../deploy/helm/render.ts';
 import { DASHBOARDS } from '../../deploy/monitoring/files.ts';
 import { readRules } from '../../deploy/monitoring/rules.ts';
 import { ROOT, textOf } from '../support/source.ts';
 import { chart, nameOf, rendering, settingsOf, statefulSet } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
+
+/** The objects of the release `app` of a chart that has Synod's as each of these dependencies. */
+function asDependency(dependencies: readonly object[], values: readonly string[]): KubeObject[] {
+  const parent = mkdtempSync(join(tmpdir(), 'synod-parent-'));
+  try {
+    cpSync(join(ROOT, CHART), join(parent, 'charts/synod'), { recursive: true, dereference: true });
+    const listed = dependencies.map((each) => ({ name: 'synod', version: '>=0.0.0-0', ...each }));
+    const description = { apiVersion: 'v2', name: 'parent', version: '1.0.0', dependencies: listed };
+    writeFileSync(join(parent, 'Chart.yaml'), JSON.stringify(description));
+    return chart({ name: 'app', chart: parent, values });
+  } finally {
+    rmSync(parent, { recursive: true, force: true });
+  }
+}
+
+interface Workload {
+  readonly spec?: { readonly template?: IPodTemplateSpec; readonly jobTemplate?: Workload };
+}
+
+function templatesOf(objects: readonly KubeObject[]): IPodTemplateSpec[] {
+  return (objects as Workload[]).flatMap((each) => (each.spec?.jobTemplate ?? each).spec?.template ?? []);
+}
 
 rendering('the chart', () => {
   const plain = chart();
@@ -176,7 +201,90 @@ rendering('the chart', () => {
     ).toEqual([]);
   });
 
+  const BACKUP = 'backup.enabled=true,backup.to=s3://bucket';
+
+  test('is a dependency that a condition turns on and off', () => {
+    const withCondition = (value: string) => asDependency([{ condition: 'synod.enabled' }], [value]);
+    expect(withCondition('synod.enabled=true')).toEqual(chart({ name: 'app' }));
+    expect(withCondition('synod.enabled=false')).toEqual([]);
+  });
+
+  test('is two separate clusters under two aliases', () => {
+    const all = ['networkPolicies.enabled=true', 'monitoring.enabled=true', 'tls.source=cert-manager'];
+    const values = ['locks', 'Config_2'].flatMap((alias) => all.map((value) => `${alias}.${value}`));
+    const objects = asDependency([{ alias: 'locks' }, { alias: 'Config_2' }], values);
+    const separate = ['app-locks', 'app-config-2'].map((name) => chart({ name, values: all }));
+    const byName = (list: KubeObject[]): object => new Map(list.map((each) => [nameOf(each), each]));
+    expect(new Set(objects.map(nameOf)).size).toBe(objects.length);
+    expect(byName(objects)).toEqual(byName(separate.flat()));
+  });
+
+  test("takes the registry, pull Secrets and storage class from a parent's global values", () => {
+    const objects = asDependency(
+      [{}],
+      [
+        'global.imageRegistry=mirror.example:5000,global.defaultStorageClass=shared,global.other=1',
+        'global.imagePullSecrets[0]=first,global.imagePullSecrets[1].name=second,synod.image.pullSecrets={first}',
+        'synod.image.repository=example.com/team/synod,synod.image.tag=v1,synod.acceptors.storageClass=fast',
+      ],
+    );
+    expect(templatesOf(objects).map(({ spec }) => spec)).toMatchObject(
+      Array.from({ length: 8 }, () => ({
+        imagePullSecrets: [{ name: 'first' }, { name: 'second' }],
+        containers: [{ image: 'mirror.example:5000/team/synod:v1' }],
+      })),
+    );
+    const claims = (['acceptor', 'learner'] as const).map((role) => statefulSet(objects, role).spec!.volumeClaimTemplates![0]!);
+    expect(claims.map(({ spec }) => spec!.storageClassName)).toEqual(['fast', 'shared']);
+  });
+
   test.each([
+    ['auto', {}],
+    ['1000680000', { runAsUser: 1000680000, runAsGroup: 1000680000, fsGroup: 1000680000 }],
+  ])('gives every pod the user %s, and labels and annotations', (user, ids) => {
+    const pods = templatesOf(chart({ values: [BACKUP, `pods.user=${user},pods.labels.a=b,pods.annotations.c=d`] }));
+    expect(pods).toHaveLength(9);
+    for (const { metadata, spec } of pods) {
+      expect(metadata).toMatchObject({ labels: { a: 'b' }, annotations: { c: 'd' } });
+      expect(spec!.securityContext).toEqual({
+        ...ids,
+        runAsNonRoot: true,
+        fsGroupChangePolicy: 'OnRootMismatch',
+        seccompProfile: { type: 'RuntimeDefault' },
+      });
+    }
+  });
+
+  test('gives the same objects with the reused values of a chart that had no `pods`', () => {
+    expect(changedBy('pods=null')).toEqual([]);
+  });
+
+  test('tells a service mesh that the ports named http have TLS', () => {
+    const ports = (plain as IService[]).filter(({ kind }) => kind === 'Service').flatMap(({ spec }) => spec!.ports!);
+    const protocols = ports.filter(({ name }) => name === 'http').map(({ appProtocol }) => appProtocol);
+    expect(protocols).toEqual(['https', 'https', 'https', 'https']);
+  });
+
+  const podOf = (name: string, ...values: string[]): IPodSpec =>
+    (named(chart({ values: [BACKUP, ...values] }), `Deployment/synod-${name}`) as Workload).spec!.template!.spec!;
+
+  test.each(['ctl', 'backup'])('gives synodctl a writable /tmp on disk in the pod %s', (name) => {
+    const { containers, volumes } = podOf(name);
+    expect(containers[0]!.volumeMounts).toContainEqual({ name: 'tmp', mountPath: '/tmp' });
+    expect(volumes).toContainEqual({ name: 'tmp', emptyDir: {} });
+  });
+
+  test("gives the backup the CA of S3's server", () => {
+    const { containers, volumes } = podOf('backup', 'backup.caConfigMap=own-ca');
+    expect(containers[0]!.env).toContainEqual({ name: 'AWS_CA_BUNDLE', value: '/s3/ca.crt' });
+    expect(containers[0]!.volumeMounts).toContainEqual({ name: 's3', mountPath: '/s3', readOnly: true });
+    expect(volumes).toContainEqual({ name: 's3', configMap: { name: 'own-ca' } });
+  });
+
+  test.each([
+    ['pods.user=0', /pods.user/],
+    ['pods.labels.synod/group=blue', /pods.labels cannot set synod\/group/],
+    ['backup.enabled=true,backup.to=s3://host:9000/bucket', /backup.to/],
     ['acceptor.replicas=5', /acceptor\b.*not allowed/],
     ['backup.bucket=a', /bucket.*not allowed/],
     ['acceptors.replicas=2', /acceptors.replicas.*3/],

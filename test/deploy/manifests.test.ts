@@ -99,7 +99,8 @@ rendering.each(names)('the objects of %s', (name) => {
   test.each(ROLES)('the %s is a StatefulSet with ids from 1, started and found while it is not ready', (role) => {
     const { spec } = sets[role];
     expect(spec).toMatchObject({ ordinals: { start: 1 }, podManagementPolicy: 'Parallel' });
-    expect(spec!.updateStrategy).toEqual({ type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 1 } });
+    // The default replaces one pod at a time, and has no field that an API server might drop.
+    expect(spec!.updateStrategy).toBeUndefined();
     expect(selects(spec!.selector.matchLabels, spec!.template)).toBe(true);
     const headless = services.find(({ metadata }) => metadata.name === spec!.serviceName)!;
     expect(headless.spec).toMatchObject({ clusterIP: 'None', publishNotReadyAddresses: true });

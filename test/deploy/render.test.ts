@@ -51,6 +51,8 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   'services of others': [
     'tls.source=cert-manager,tls.issuerRef.name=vault,monitoring.enabled=true,monitoring.labels.release=stack',
     'backup.enabled=true,backup.to=s3://bucket/a,backup.settings.AWS_REGION=eu,backup.serviceAccountAnnotations.role=a',
+    'backup.caConfigMap=ca,pods.user=auto,pods.labels.team=a,pods.annotations.mesh=off',
+    'global.imageRegistry=mirror.example,global.imagePullSecrets={pull},global.storageClass=fast',
   ],
 };
 

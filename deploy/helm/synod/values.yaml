@@ -1,3 +1,6 @@
+# As a dependency of another chart, this one also takes `enabled` for its `condition`, and these values of `global`: imageRegistry, which
+# replaces the registry in image.repository; imagePullSecrets; and defaultStorageClass or storageClass, for claims that name none.
+
 image:
   repository: synod
   # Default: the chart's version. TAG@sha256:… pins a digest.
@@ -52,6 +55,13 @@ resources:
 
 # Variables for all pods, such as SYNOD_STORE_QUOTA: 4GiB (docs/reference/settings.md).
 settings: {}
+
+# For all pods.
+pods:
+  # The id of their user and group. `auto` leaves both to the cluster, as OpenShift requires.
+  user: 10001
+  labels: {}
+  annotations: {}
 
 placement:
   # Prefer an even spread of each role over zones.
@@ -119,6 +129,8 @@ backup:
   keySecret: synod-backup-key
   # Variables, such as AWS_REGION, AWS_ENDPOINT_URL or SYNOD_KEEP.
   settings: {}
+  # For an S3 server with a private CA: a ConfigMap of yours with the file ca.crt.
+  caConfigMap: ''
   # By which a cloud gives the right to the bucket, in place of credentials.
   serviceAccountAnnotations: {}
 

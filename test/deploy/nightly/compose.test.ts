@@ -59,6 +59,11 @@ const members = Object.entries(compose.services).flatMap(([name, service]) => {
   return role === undefined ? [] : [{ name, role: role as Role, id: Number(id), service }];
 });
 
+/** Leaves out the anonymous volume for /tmp, which has no source. */
+function mountsOf({ volumes = [] }: Pick<Service, 'volumes'>): Mount[] {
+  return volumes.map(mountOf).filter(({ target }) => target !== '/tmp');
+}
+
 function mountOf(given: string | Mount): Mount {
   if (typeof given !== 'string') return given;
   const [source = '', target = ''] = given.split(':');
@@ -107,7 +112,7 @@ describe('compose.yaml', () => {
   });
 
   test('every volume is there, and every folder that is mounted', () => {
-    const mounted = Object.values(compose.services).flatMap(({ volumes = [] }) => volumes.map(mountOf));
+    const mounted = Object.values(compose.services).flatMap(mountsOf);
     for (const { source } of mounted)
       if (source.startsWith('.')) expect([source, existsSync(join(ROOT, FOLDER, source))]).toEqual([source, true]);
       else expect(Object.keys(compose.volumes)).toContain(source);
@@ -160,7 +165,7 @@ describeWith({ missing: machineMissing }, 'the commands of compose.yaml', () => 
   /** Volumes are folders of /var. All containers share one network here, so each listens on its own address. */
   function commandOf(name: string, args = compose.services[name]!.command!, cluster = ''): Command {
     const { entrypoint = ['node', '/synod/bin/synod.mjs'], working_dir = '/', ...service } = compose.services[name]!;
-    const mounts = service.volumes!.map(mountOf);
+    const mounts = mountsOf(service);
     const moved = (text: string): string =>
       mounts
         .reduce(

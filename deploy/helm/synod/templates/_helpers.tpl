@@ -1,6 +1,11 @@
 {{/* How all names begin. It ends in `synod`, because `synodctl init` derives the other names from that of its record, NAME-init. */}}
 {{- define "synod.name" -}}
-{{ .Release.Name }}{{ if not (hasSuffix "synod" .Release.Name) }}-synod{{ end }}
+{{ include "synod.instance" . }}{{ if not (hasSuffix "synod" (include "synod.instance" .)) }}-synod{{ end }}
+{{- end }}
+
+{{/* The release's name, followed by the alias if a parent chart gives one. Helm passes an alias as the chart's name. */}}
+{{- define "synod.instance" -}}
+{{ .Release.Name }}{{ if ne .Chart.Name "synod" }}-{{ .Chart.Name | lower | replace "_" "-" }}{{ end }}
 {{- end }}
 
 {{/* (list $ WHO): the labels of a role's pods, of those of all `members`, or of another workload's. */}}
@@ -56,8 +61,10 @@ metadata:
     {{- range slice . 2 | compact }}
     synod/group: {{ quote . }}
     {{- end }}
+    {{- with ((first .).Values.pods).labels }}{{ toYaml . | nindent 4 }}{{ end }}
   annotations:
     checksum/settings: {{ include "synod.settings" (first .) | sha256sum | quote }}
+    {{- with ((first .).Values.pods).annotations }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}
 
 {{/* (list $ WHO): what the specs of all pods have. */}}
@@ -71,13 +78,22 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
+  {{- /* `helm upgrade --reuse-values` from an earlier chart brings no `pods`. */}}
+  {{- $user := ($root.Values.pods).user | default 10001 }}
+  {{- if ne (toString $user) "auto" }}
+  {{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+  {{ . }}: {{ int64 $user }}
+  {{- end }}
+  {{- end }}
   {{- /* Else each mount would open the folder in a volume to the group, and a folder that others can write is refused. */}}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
-{{- with $root.Values.image.pullSecrets }}
+{{- /* Parent charts list global Secrets either by name or as { name: … }. */}}
+{{- $secrets := $root.Values.image.pullSecrets }}
+{{- range ($root.Values.global).imagePullSecrets }}
+{{- if kindIs "map" . }}{{ $secrets = append $secrets .name }}{{ else }}{{ $secrets = append $secrets . }}{{ end }}
+{{- end }}
+{{- with uniq $secrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
@@ -103,7 +119,12 @@ tolerations: {{ toJson . }}
 
 {{/* What all containers have. */}}
 {{- define "synod.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $repository := .Values.image.repository }}
+{{- /* As in Docker, the first part of a repository is a registry if it has a dot or a port, or is localhost. */}}
+{{- with (.Values.global).imageRegistry }}
+{{- $repository = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $repository "") }}
+{{- end -}}
+image: {{ printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
@@ -118,6 +139,11 @@ mounted by itself would never be renewed.
 */}}
 {{- define "synod.tlsVolume" -}}
 { name: tls, secret: { secretName: {{ include "synod.name" (first .) }}-{{ last . }}-tls, defaultMode: 288 } }
+{{- end }}
+
+{{/* The volume for /tmp in pods where people run synodctl. It is on disk, because `backup verify` restores a whole cluster there. */}}
+{{- define "synod.tmpVolume" -}}
+{ name: tmp, emptyDir: {} }
 {{- end }}
 
 {{- define "synod.accountVolume" -}}

@@ -30,6 +30,9 @@ spec:
             {{- if or $backup.to $backup.claim }}
             - { name: SYNOD_TO, value: {{ $backup.to | default "/backup/synod" | quote }} }
             {{- end }}
+            {{- if $backup.caConfigMap }}
+            - { name: AWS_CA_BUNDLE, value: /s3/ca.crt }
+            {{- end }}
             {{- range $key, $value := $backup.settings }}
             - { name: {{ quote $key }}, value: {{ include "synod.text" $value }} }
             {{- end }}
@@ -44,6 +47,10 @@ spec:
           volumeMounts:
             - { name: tls, mountPath: /tls, readOnly: true }
             - { name: key, mountPath: /key, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+            {{- if $backup.caConfigMap }}
+            - { name: s3, mountPath: /s3, readOnly: true }
+            {{- end }}
             {{- if $backup.claim }}
             - { name: backup, mountPath: /backup }
             {{- end }}
@@ -51,6 +58,10 @@ spec:
         # Only an operator may read all logs.
         - {{ include "synod.tlsVolume" (list . "operator") }}
         - { name: key, secret: { secretName: {{ quote $backup.keySecret }}, defaultMode: 288 } }
+        - {{ include "synod.tmpVolume" . }}
+        {{- with $backup.caConfigMap }}
+        - { name: s3, configMap: { name: {{ quote . }} } }
+        {{- end }}
         {{- with $backup.claim }}
         - { name: backup, persistentVolumeClaim: { claimName: {{ quote . }} } }
         {{- end }}

@@ -1,7 +1,12 @@
 {{- /* What values.schema.json cannot say, or not in clear words. */}}
 {{- $name := include "synod.name" . }}
 {{- if or (not (regexMatch "^[a-z][a-z0-9-]{0,39}$" $name)) (contains "synod-init" $name) }}
-{{- fail "the release's name must begin with a letter, have at most 34 letters, digits and dashes, and not contain synod-init" }}
+{{- fail "the release's name, together with the chart's alias if it has one, must begin with a letter, have at most 34 letters, digits and dashes, and not contain synod-init" }}
+{{- end }}
+{{- range list "app.kubernetes.io/name" "app.kubernetes.io/component" "app.kubernetes.io/part-of" "synod/group" }}
+{{- if hasKey (($.Values.pods).labels | default dict) . }}
+{{- fail (printf "pods.labels cannot set %s: the chart selects its pods by that label" .) }}
+{{- end }}
 {{- end }}
 {{- $groups := include "synod.groups" . | fromJsonArray }}
 {{- $storages := dict "acceptors" .Values.acceptors.storage "learners" .Values.learners.storage }}

@@ -18,8 +18,10 @@ containers:
       limits: { cpu: '1', memory: 512Mi }
     volumeMounts:
       - { name: tls, mountPath: /tls, readOnly: true }
+      - { name: tmp, mountPath: /tmp }
 volumes:
   - {{ include "synod.tlsVolume" (list $root "operator") }}
+  - {{ include "synod.tmpVolume" $root }}
 {{- end -}}
 # Where people run synodctl. Whoever may open a shell here may do everything that an operator may do.
 apiVersion: apps/v1

@@ -19,9 +19,10 @@ spec:
   # Roles must meet before they are ready.
   publishNotReadyAddresses: true
   selector: {{ $selector }}
+  # Without appProtocol, a service mesh would take the port named http for plain HTTP.
   ports:
     {{- range $ports }}
-    - { name: {{ first . }}, port: {{ last . }}, targetPort: {{ first . }}{{ if eq (first .) "grpc" }}, appProtocol: https{{ end }} }
+    - { name: {{ first . }}, port: {{ last . }}, targetPort: {{ first . }}, appProtocol: https }
     {{- end }}
 {{- if not $isAcceptor }}
 ---
@@ -76,9 +77,8 @@ spec:
   ordinals: { start: {{ $own.firstId | default 1 }} }
   # A new cluster needs all its acceptors at once, and after a power cut nobody waits for a neighbour that is not ready.
   podManagementPolicy: Parallel
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate: { maxUnavailable: 1 }
+  # There is no updateStrategy, because the default replaces one pod at a time. An API server without the feature gate for
+  # maxUnavailable drops that field, which Argo CD reports as OutOfSync.
   selector:
     {{- /* A selector cannot be changed, so that of the default group matches all learners. A StatefulSet takes only pods with its name. */}}
     matchLabels: {{ if $isFurther }}{{ $peers }}{{ else }}{{ $selector }}{{ end }}
@@ -225,7 +225,7 @@ spec:
         labels: { app.kubernetes.io/part-of: synod }
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with $own.storageClass }}
+        {{- with coalesce $own.storageClass ($.Values.global).defaultStorageClass ($.Values.global).storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:

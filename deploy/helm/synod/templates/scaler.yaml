@@ -67,7 +67,7 @@ kind: Service
 spec:
   selector: { {{ include "synod.selector" (list . "scaler") }} }
   ports:
-    - { name: http, port: 8001, targetPort: http }
+    - { name: http, port: 8001, targetPort: http, appProtocol: https }
 ---
 apiVersion: apps/v1
 kind: Deployment
