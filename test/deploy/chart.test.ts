@@ -234,7 +234,9 @@ rendering('the chart', () => {
         containers: [{ image: 'mirror.example:5000/team/synod:v1' }],
       })),
     );
-    const claims = (['acceptor', 'learner'] as const).map((role) => statefulSet(objects, role).spec!.volumeClaimTemplates![0]!);
+    const claims = (['acceptor', 'learner'] as const).map(
+      (role) => statefulSet(objects, role).spec!.volumeClaimTemplates![0]!,
+    );
     expect(claims.map(({ spec }) => spec!.storageClassName)).toEqual(['fast', 'shared']);
   });
 

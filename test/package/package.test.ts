@@ -158,10 +158,14 @@ describe('the installed package', () => {
 
   test('has the units, alerts, dashboards and examples, and their programs run', () => {
     const paths = ['deploy/systemd', 'deploy/monitoring', 'docs/examples', ':!deploy/monitoring/*.ts'];
-    const wanted = outputOf('git', ['ls-files', ...paths], join(folder, 'clone')).trim().split('\n');
+    const wanted = outputOf('git', ['ls-files', ...paths], join(folder, 'clone'))
+      .trim()
+      .split('\n');
     expect(filesIn(project)).toEqual(expect.arrayContaining(wanted));
     expect(run(join(installed, 'deploy/systemd/up.sh'), []).out).toContain('Usage: up.sh');
-    expect(outputOf(process.execPath, [join(installed, 'docs/examples/python/cluster.mjs'), '--help'])).toContain('--python');
+    expect(outputOf(process.execPath, [join(installed, 'docs/examples/python/cluster.mjs'), '--help'])).toContain(
+      '--python',
+    );
     cpSync(join(installed, 'docs/examples/bank'), join(project, 'bank'), { recursive: true });
     const program = "console.log(Object.keys((await import('./bank/bank-2.ts')).machines).join())";
     expect(outputOf(process.execPath, [saved('copied.mjs', program)])).toBe('bank\n');

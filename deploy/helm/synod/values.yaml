@@ -1,3 +1,5 @@
+# Sizes and durations are written as in settings: 20Gi, 20GiB or 20GB, and 5m, 1h30m or `2 hours`.
+#
 # As a dependency of another chart, this one also takes `enabled` for its `condition`, and these values of `global`: imageRegistry, which
 # replaces the registry in image.repository; imagePullSecrets; and defaultStorageClass or storageClass, for claims that name none.
 

@@ -231,11 +231,6 @@ its name as `group`, and the end of its StatefulSet's name as `suffix`.
 {{ ternary "[::]" "0.0.0.0" .Values.network.ipv6 }}
 {{- end }}
 
-{{/* `2Gi` → 2048 */}}
-{{- define "synod.mebibytes" -}}
-{{ mul (regexFind "^[0-9]+" .) (get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (trunc -2 .)) }}
-{{- end }}
-
 {{/* NODE_OPTIONS for a heap of so many MiB. */}}
 {{- define "synod.heap" -}}
 --disable-proto=delete --max-old-space-size={{ . }}
@@ -246,9 +241,9 @@ its name as `group`, and the end of its StatefulSet's name as `suffix`.
 {{ include "synod.heap" (div (mul (include "synod.mebibytes" .) 5) 16) }}
 {{- end }}
 
-{{/* A value of a variable as a quoted text. `quote` alone would write a large number as 1e+06. */}}
+{{/* A value of a variable as a quoted text. */}}
 {{- define "synod.text" -}}
-{{ ternary . (toJson .) (kindIs "string" .) | quote }}
+{{ include "synod.plain" . | quote }}
 {{- end }}
 
 {{/* The variables of all pods. None depends on a number of replicas, so scaling replaces no pod. */}}

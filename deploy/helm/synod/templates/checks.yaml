@@ -39,9 +39,18 @@
 {{- if and .Values.store.services (not (and .Values.store.enabled .Values.scaler.enabled)) }}
 {{- fail "store.services needs store.enabled and scaler.enabled: the scaler makes the Services" }}
 {{- end }}
+{{- $rules := .Files.Get "settings.json" | fromJson }}
+{{- include "synod.checkSetting" (list $rules "acceptors.replaceAfter" "SYNOD_REPLACE_AFTER" .Values.acceptors.replaceAfter) }}
+{{- range $key, $settings := dict "settings" .Values.settings "backup.settings" .Values.backup.settings }}
+{{- range $variable, $value := $settings }}
+{{- include "synod.checkSetting" (list $rules (print $key "." $variable) $variable $value) }}
+{{- end }}
+{{- end }}
+{{- include "synod.checkSize" (list "resources.limits.memory" (dig "limits" "memory" "" .Values.resources)) }}
 {{- range $role, $storage := $storages }}
+{{- include "synod.checkSize" (list (print $role ".storage") $storage) }}
 {{- if lt (include "synod.mebibytes" $storage | int) 2048 }}
-{{- fail (printf "%s.storage must be at least 2Gi, not %s: a smaller disk would be full before Synod's own limits are reached" $role $storage) }}
+{{- fail (printf "%s.storage must be at least 2Gi, not %s: a smaller disk would be full before Synod's own limits are reached" $role (include "synod.plain" $storage)) }}
 {{- end }}
 {{- end }}
 {{- if and (not .Values.scaler.enabled) (ne (int .Values.acceptors.replicas) (int .Values.acceptors.founders)) }}

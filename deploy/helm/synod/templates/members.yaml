@@ -55,10 +55,7 @@ spec:
     matchLabels: {{ $selector }}
 {{- /* Each group of learners has a StatefulSet. They share the Services and the budget above, and the certificate of their role. */}}
 {{- range $own := ternary (include "synod.groups" $ | fromJsonArray) (list $own) (eq $role "learner") }}
-{{- $resources := mergeOverwrite (deepCopy $.Values.resources) $own.resources }}
-{{- if lt (include "synod.mebibytes" $resources.limits.memory | int) 512 }}
-{{- fail (printf "the limit of memory of %ss must be at least 512Mi, not %s" $role $resources.limits.memory) }}
-{{- end }}
+{{- $resources := include "synod.resources" (list (print $role "s") (mergeOverwrite (deepCopy $.Values.resources) $own.resources)) | fromJson }}
 {{- $group := and $.Values.store.services $own.group }}
 {{- $isFurther := and $group (ne $group "default") }}
 {{- $peers := $selector }}
@@ -149,9 +146,9 @@ spec:
             - { name: SYNOD_DATA, value: /data/synod }
             {{- end }}
             {{- with $own.replaceAfter }}
-            - { name: SYNOD_REPLACE_AFTER, value: {{ . }} }
+            - { name: SYNOD_REPLACE_AFTER, value: {{ quote . }} }
             {{- end }}
-            {{- if ne $resources.limits.memory $.Values.resources.limits.memory }}
+            {{- if ne $resources.limits.memory (include "synod.quantity" $.Values.resources.limits.memory) }}
             - { name: NODE_OPTIONS, value: {{ include "synod.memberHeap" $resources.limits.memory | quote }} }
             {{- end }}
             {{- if $isHeld }}
@@ -229,7 +226,7 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: { storage: {{ $own.storage }} }
+          requests: { storage: {{ include "synod.quantity" $own.storage | quote }} }
   {{- end }}
 {{- end }}
 {{- end }}

@@ -99,7 +99,7 @@ spec:
             - { name: SYNOD_HTTP, value: '{{ include "synod.anyHost" . }}:8001' }
             {{- if $deletes }}
             # After this time, it deletes the claim of an acceptor whose disk is on a deleted node.
-            - { name: SYNOD_REPLACE_AFTER, value: {{ .Values.acceptors.replaceAfter }} }
+            - { name: SYNOD_REPLACE_AFTER, value: {{ quote .Values.acceptors.replaceAfter }} }
             {{- end }}
             - { name: NODE_OPTIONS, value: {{ include "synod.heap" 128 | quote }} }
           envFrom:

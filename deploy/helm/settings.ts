@@ -1,0 +1,58 @@
+/** The chart's settings.json: what the programs accept for each variable that is a number, a size, a duration or one of a few words. */
+import type { z } from 'zod';
+import { acceptorSettings } from '../../services/acceptor/config.ts';
+import { backupSettings } from '../../services/backup/config.ts';
+import { consoleSettings } from '../../services/console/config.ts';
+import { learnerSettings } from '../../services/learner/config.ts';
+import { proposerSettings } from '../../services/proposer/config.ts';
+import { scalerSettings } from '../../services/scaler/config.ts';
+import { envOf } from '../../shared/process/config/load.ts';
+import { readDuration, readSize } from '../../shared/process/config/units.ts';
+import type { Meta } from '../../shared/process/config/values.ts';
+import { CHART } from './render.ts';
+
+export const RULES_FILE = `${CHART}/settings.json`;
+
+/** The settings of every program that the chart runs, by their variables. A variable can belong to several programs. */
+export const SETTINGS: readonly (readonly [variable: string, type: z.ZodType])[] = [
+  acceptorSettings,
+  proposerSettings,
+  learnerSettings,
+  backupSettings,
+  consoleSettings,
+  scalerSettings,
+].flatMap(({ shape }) => Object.entries<z.ZodType>(shape).map(([key, type]) => [envOf(key), type] as const));
+
+/** `must` is the program's own message for a wrong value. */
+export type Rule = { readonly must: string } & (
+  { readonly words: readonly string[] } | { readonly form: string; readonly min: number; readonly max: number }
+);
+
+const READERS: Readonly<Record<string, (text: string) => number | undefined>> = {
+  N: Number,
+  SIZE: readSize,
+  DURATION: readDuration,
+};
+
+function findRule(variable: string, type: z.ZodType): Rule | undefined {
+  const { form } = type.meta() as unknown as Meta;
+  const must = type.safeParse('?').error?.issues[0]?.message ?? '';
+  if (/^[\w.]+(\|[\w.]+)+$/.test(form)) return { words: form.split('|'), must };
+  const read = READERS[form];
+  if (read === undefined) return undefined;
+  // Only the message has both bounds, because a setting may leave them to the defaults of its kind.
+  const [min, max] = / from (\S+) to (\S+)$/.exec(must)?.slice(1).map(read) ?? [];
+  if (min === undefined || max === undefined) throw new Error(`the message of ${variable} names no range: ${must}`);
+  return { form, min, max, must };
+}
+
+/** The text of the file, with a line for each variable. */
+export function rulesText(): string {
+  const rules = new Map<string, Set<string>>();
+  for (const [variable, type] of SETTINGS) {
+    const rule = findRule(variable, type);
+    if (rule !== undefined) rules.set(variable, (rules.get(variable) ?? new Set<string>()).add(JSON.stringify(rule)));
+  }
+  const lines = [...rules].map(([variable, own]) => `  "${variable}": [${[...own].join(', ')}]`).sort();
+  return `{\n  "//": "Generated from services/*/config.ts by npm run manifests. Do not edit.",\n${lines.join(',\n')}\n}\n`;
+}
