@@ -15,7 +15,7 @@ import { buffer } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { openTarget } from '../../shared/backup/target.ts';
 import { PART_BYTES } from '../../shared/backup/targets/s3.ts';
-import { built, ROOT, runToEnd, scratch } from '../support/cluster.ts';
+import { built, main, ROOT, runToEnd, scratch } from '../support/cluster.ts';
 import { makeCertificate } from '../support/localhost-certificate.ts';
 import { useOnly } from './aws-env.ts';
 
@@ -99,14 +99,20 @@ test.each([
   { AWS_CONFIG_FILE: fileWith(`[default]\nca_bundle = ${fileWith(certificate.cert)}`) },
 ])('files and parts trust the CA bundle, and have the Content-MD5 that Object Lock needs: %#', async (more) => {
   process.env['AWS_ENDPOINT_URL_S3'] = `https://${hostOf(servers.https)}`;
-  await expect(put()).rejects.toMatchObject({
-    code: 'FAILED_PRECONDITION',
-    message: expect.stringContaining('Set AWS_CA_BUNDLE'),
-  });
   Object.assign(process.env, more);
   await put();
   await put(PART_BYTES + 1);
   expect(uploads.map(({ hasChecksum }) => hasChecksum)).toEqual([true, true, true]);
+});
+
+// This needs a process of its own: under Jest, the SDK wraps the errors of Node's modules, and drops their codes.
+test('a server with a private CA is refused with the setting that it needs', async () => {
+  await built();
+  const own = { ...env, AWS_ENDPOINT_URL_S3: `https://${hostOf(servers.https)}` };
+  expect(await runToEnd([main('cli'), 'backup', 'list', 's3://bucket'], { env: own })).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('Set AWS_CA_BUNDLE'),
+  });
 });
 
 test('a proxy is used, except for the hosts in NO_PROXY', async () => {

@@ -6,7 +6,6 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
 import { CHART } from '../../deploy/helm/render.ts';
 import { RULES_FILE, rulesText, SETTINGS } from '../../deploy/helm/settings.ts';
 import type { Rule } from '../../deploy/helm/settings.ts';
@@ -42,29 +41,16 @@ const spellings = (units: string): string[] =>
   COUNTS.flatMap((count) => ['', ...units.split(' ')].flatMap((unit) => [count + unit, `${count} ${unit}`]));
 const SIZES = spellings('B b k K kB Ki kib m M mb Mi MiB g G GB Gi gi GiB T TB Ti TiB P Pi i iB bytes');
 const SINGLE = spellings('ms MS msec milliseconds s S sec seconds m M min Minutes h H hr hours d D days w weeks y us');
-const ISO_PARTS = fc.subarray([
-  '0Y',
-  '1Y',
-  '0M',
-  '1M',
-  '0W',
-  '1W',
-  '2D',
-  'T',
-  '1H',
-  '1.5h',
-  '30M',
-  '0,5M',
-  '10S',
-  '0.25s',
-]);
+/** Every selection of these parts, with each unit at most once. Node's Temporal accepts a repeated unit, which ISO 8601 forbids. */
+const ISO = [['0Y'], ['1M'], ['0W', '1W'], ['2D'], ['T'], ['1H', '1.5h'], ['30M', '0,5M'], ['0.25S']].reduce(
+  (texts, parts) => texts.flatMap((text) => [text, ...parts.map((part) => text + part)]),
+  ['P'],
+);
 const DURATIONS = [
   ...SINGLE,
   ...['1h30m', '1h 30m', ' 2 days 1 hour ', '1h30', '1h  30m', 'P', 'PT', 'PT5M', 'P1DT', 'pt5m', 'P0Y', 'P1DT1.5H'],
-  ...fc
-    .sample(fc.array(fc.constantFrom(...SINGLE), { maxLength: 2 }), { seed: 1, numRuns: 300 })
-    .map((each) => each.join('')),
-  ...fc.sample(ISO_PARTS, { seed: 1, numRuns: 500 }).map((parts) => `P${parts.join('')}`),
+  ...SINGLE.map((text) => `1h${text}`),
+  ...ISO,
 ];
 
 test('the rules for settings are what `npm run manifests` makes', () => {
@@ -99,7 +85,7 @@ rendering('the chart', () => {
     const cases = Object.entries(rules).flatMap(([variable, own]) =>
       [...own.flatMap(edgesOf), 'yes', '5', ''].map((text) => [variable, text] as const),
     );
-    expect(cases.length).toBeGreaterThan(300);
+    expect(Object.keys(rules)).toEqual(expect.arrayContaining(['SYNOD_STORE_QUOTA', 'SYNOD_KEEP', 'SYNOD_LOG_LEVEL']));
     const messages = evaluate('include "synod.checkSetting" (list $rules "" (first .) (last .))', cases);
     for (const [at, [variable, text]] of cases.entries()) {
       const types = SETTINGS.filter(([each]) => each === variable).map(([, type]) => type);

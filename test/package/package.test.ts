@@ -157,7 +157,7 @@ describe('the installed package', () => {
   });
 
   test('has the units, alerts, dashboards and examples, and their programs run', () => {
-    const paths = ['deploy/systemd', 'deploy/monitoring', 'docs/examples', ':!deploy/monitoring/*.ts'];
+    const paths = ['deploy/systemd', 'deploy/monitoring', 'docs/examples', ':!deploy/*.ts', ':!*.test.yaml'];
     const wanted = outputOf('git', ['ls-files', ...paths], join(folder, 'clone'))
       .trim()
       .split('\n');

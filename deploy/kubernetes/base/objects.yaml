@@ -137,9 +137,11 @@ spec:
     - name: members
       port: 7401
       targetPort: members
+      appProtocol: https
     - name: http
       port: 8101
       targetPort: http
+      appProtocol: https
 ---
 apiVersion: v1
 kind: Service
@@ -164,9 +166,11 @@ spec:
     - name: members
       port: 7601
       targetPort: members
+      appProtocol: https
     - name: http
       port: 8301
       targetPort: http
+      appProtocol: https
 ---
 apiVersion: v1
 kind: Service
@@ -210,9 +214,11 @@ spec:
     - name: members
       port: 7501
       targetPort: members
+      appProtocol: https
     - name: http
       port: 8201
       targetPort: http
+      appProtocol: https
 ---
 apiVersion: v1
 kind: Service
@@ -295,11 +301,15 @@ spec:
             - name: tls
               mountPath: /tls
               readOnly: true
+            - name: tmp
+              mountPath: /tmp
       volumes:
         - name: tls
           secret:
             secretName: synod-operator-tls
             defaultMode: 288
+        - name: tmp
+          emptyDir: {}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -318,10 +328,6 @@ spec:
   ordinals:
     start: 1
   podManagementPolicy: Parallel
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate:
-      maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/component: acceptor
@@ -472,10 +478,6 @@ spec:
   ordinals:
     start: 1
   podManagementPolicy: Parallel
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate:
-      maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/component: learner
@@ -628,10 +630,6 @@ spec:
   ordinals:
     start: 1
   podManagementPolicy: Parallel
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate:
-      maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/component: proposer

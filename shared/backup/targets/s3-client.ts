@@ -30,12 +30,13 @@ async function configure(): Promise<s3.S3Client> {
   const bundle = firstSet(env['AWS_CA_BUNDLE'], profile['ca_bundle']);
   const ca = bundle === undefined ? undefined : await readBundle(bundle);
   const connections = { keepAlive: true, proxyEnv: env };
-  const findEndpoint = async (): Promise<string | undefined> => client.config.serviceConfiguredEndpoint?.();
-  const client: s3.S3Client = new s3.S3Client({
-    region: firstSet(env['AWS_REGION'], env['AWS_DEFAULT_REGION'], profile['region']) ?? 'us-east-1',
+  const region = firstSet(env['AWS_REGION'], env['AWS_DEFAULT_REGION'], profile['region']) ?? 'us-east-1';
+  const endpoint = await findEndpoint(region);
+  return new s3.S3Client({
+    region,
     followRegionRedirects: true,
     // As in the CLI, `auto` means path style at a custom endpoint, which seldom has a DNS name for each bucket.
-    forcePathStyle: async () => (style === 'auto' ? (await findEndpoint()) !== undefined : style === 'path'),
+    forcePathStyle: style === 'auto' ? endpoint !== undefined : style === 'path',
     // Many servers reject the SDK's CRC headers. Uploads carry Content-MD5 instead, and the files have checksums of their own.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
@@ -46,11 +47,16 @@ async function configure(): Promise<s3.S3Client> {
       httpsAgent: new HttpsAgent({ ...connections, ca }),
     },
   });
-  // The SDK checks its settings only at the first request, where a wrong one would look like an outage.
-  const [endpoint] = await Promise.all([findEndpoint(), client.config.region()]);
+}
+
+/** The custom endpoint, if one is set. The SDK would check it and the region only at the first request, which looks like an outage. */
+async function findEndpoint(region: string): Promise<string | undefined> {
+  const { config } = new s3.S3Client({ region });
+  await config.region();
+  const endpoint = await config.serviceConfiguredEndpoint?.();
   if (endpoint !== undefined && !(/^https?:\/\//i.test(endpoint) && URL.canParse(endpoint)))
     throw new Error(`AWS_ENDPOINT_URL (endpoint_url) must be a URL with https:// or http://, not "${endpoint}"`);
-  return client;
+  return endpoint;
 }
 
 /** The SDK ignores a profile or a section that does not exist, and would send the backup to Amazon instead of the intended server. */

@@ -78,6 +78,8 @@ spec:
             - name: key
               mountPath: /key
               readOnly: true
+            - name: tmp
+              mountPath: /tmp
       volumes:
         - name: tls
           secret:
@@ -87,3 +89,5 @@ spec:
           secret:
             secretName: synod-backup-key
             defaultMode: 288
+        - name: tmp
+          emptyDir: {}

@@ -113,6 +113,7 @@ spec:
     - name: http
       port: 8001
       targetPort: http
+      appProtocol: https
 ---
 apiVersion: apps/v1
 kind: Deployment
