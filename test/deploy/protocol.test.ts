@@ -51,7 +51,8 @@ async function checkBeside(protocol: number | undefined, wanted: number, existin
     );
     // With any object in the chart, Helm would ask the server for all schemas.
     const copy = join(folder.path, 'chart');
-    for (const file of ['Chart.yaml', 'values.yaml', 'templates/_helpers.tpl', 'templates/checks.yaml'])
+    const templates = ['_helpers.tpl', '_units.tpl', '_checks.tpl', 'checks.yaml'].map((name) => `templates/${name}`);
+    for (const file of ['Chart.yaml', 'values.yaml', 'settings.json', ...templates])
       cpSync(join(ROOT, CHART, file), join(copy, file));
     const flags = ['--namespace=synod', '--dry-run=server', `--kubeconfig=${config}`];
     const env = { ...process.env, KUBECACHEDIR: folder.path };

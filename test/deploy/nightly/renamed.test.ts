@@ -43,7 +43,7 @@ rendering('a copy of production', () => {
     const verbs = ['get', 'delete'];
     expect(named('Role')).toMatchObject({
       rules: [
-        { resources: ['statefulsets'], resourceNames: ['team-synod-acceptor'], verbs: ['get'] },
+        { resources: ['statefulsets'], resourceNames: ['team-synod-acceptor', 'team-synod-learner'], verbs: ['get'] },
         { resources: ['pods'], resourceNames: pods, verbs },
         { resources: ['persistentvolumeclaims'], resourceNames: pods.map((pod) => `data-${pod}`), verbs },
       ],
