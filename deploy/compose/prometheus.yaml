@@ -23,4 +23,4 @@ scrape_configs:
           - learner-2:8301
           - learner-3:8301
         labels:
-          cluster: compose
+          synod_cluster: compose

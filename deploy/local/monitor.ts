@@ -32,7 +32,7 @@ Exit codes: 0 stopped as asked; 1 it could not be started or ended by itself; 2 
 const flags = z.object({
   port: integer({ describe: 'where Prometheus listens, on 127.0.0.1', default: '9090', min: 1, max: 65_535 }),
   'port.base': portBase,
-  cluster: text({ describe: 'the label cluster of every series', default: 'local', form: 'NAME' }),
+  cluster: text({ describe: 'the label synod_cluster of every series', default: 'local', form: 'NAME' }),
   interval: integer({
     describe: 'seconds between two scrapes, and between two looks at the rules',
     default: '5',

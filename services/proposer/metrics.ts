@@ -38,7 +38,7 @@ export interface Gauges {
   readonly acceptorsConnected: () => number;
   /** Whether the acceptor at a position is connected. */
   readonly isConnected: (position: number) => boolean;
-  /** Whether the connected acceptors contain a quorum of a phase. */
+  /** Whether the acceptors that answer heartbeats contain a quorum of a phase. */
   readonly hasQuorum: (phase: Phase) => boolean;
   readonly stoppedLogs: () => number;
   readonly learnersReachable: () => number;
@@ -267,7 +267,7 @@ function exposeGauges(metrics: Metrics, ids: () => readonly string[], of: Gauges
   );
   gauge('led_logs', 'Logs that this proposer leads', of.led);
   gauge('peers_alive', 'Other proposers that are alive', of.peersAlive);
-  gauge('acceptors_connected', 'Connected acceptors that take part', of.acceptorsConnected);
+  gauge('acceptors_connected', 'Acceptors that take part and answer heartbeats', of.acceptorsConnected);
   gauge(
     'stopped_logs',
     'Logs that this proposer stopped at the last attempt, because a rule was broken in them',
@@ -276,13 +276,13 @@ function exposeGauges(metrics: Metrics, ids: () => readonly string[], of: Gauges
   gauge('learners_reachable', 'Learners that answered recently', of.learnersReachable);
   metrics.gaugesOf(
     'synod_proposer_acceptor_connected',
-    '1 while this acceptor is connected and takes part',
+    '1 while this acceptor takes part and answers heartbeats',
     'acceptor',
     () => Object.fromEntries(ids().map((id, position) => [id, () => Number(of.isConnected(position))])),
   );
   metrics.gaugesOf(
     'synod_proposer_quorum_connected',
-    '1 while the connected acceptors are sufficient for this phase',
+    '1 while the acceptors that answer heartbeats are sufficient for this phase',
     'phase',
     Object.fromEntries(PHASES.map((phase) => [phase, () => Number(of.hasQuorum(phase))])),
   );

@@ -82,11 +82,11 @@ const panelsOf = (dashboard: Dashboard): Panel[] =>
   (dashboard.panels ?? []).filter((each): each is Panel => each.type !== 'row');
 
 describe('dashboards', () => {
-  test('begin with whether the cluster can decide, both latencies and the outcomes of quorums, side by side', () => {
+  test('begin with whether clients can read and write, both latencies and the outcomes of quorums, side by side', () => {
     const panels = panelsOf(Object.values(DASHBOARDS)[0]!);
     const first = panels.filter(({ gridPos }) => gridPos?.y === panels[0]?.gridPos?.y);
     expect(first.map(({ title }) => title)).toEqual([
-      'Can decide',
+      'Reads and writes work',
       'Promise latency',
       'Accept latency',
       'Quorum outcomes',
@@ -183,9 +183,21 @@ describe('alerts', () => {
     for (const { alert = '', labels, annotations } of alerts) {
       expect([alert, labels?.['severity']]).toEqual([alert, expect.stringMatching(/^(critical|warning)$/)]);
       for (const part of ['summary', 'description'])
-        expect([alert, annotations?.[part]]).toEqual([alert, expect.stringContaining('{{ $labels.cluster }}')]);
-      expect(annotations?.['runbook']).toBe(`docs/run/alerts.md#${alert.toLowerCase()}`);
+        expect([alert, annotations?.[part]]).toEqual([alert, expect.stringContaining('{{ $labels.synod_cluster }}')]);
+      expect(annotations?.['runbook_url']).toBe(
+        `{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#${alert.toLowerCase()}`,
+      );
     }
+  });
+
+  test('no query or scrape uses the label cluster, which is the usual external label of a Prometheus', () => {
+    expect(asked.filter(({ expr }) => /[({, ]cluster[=,)]/.test(expr))).toEqual([]);
+    for (const path of [
+      'deploy/monitoring/prometheus/prometheus.yaml',
+      'deploy/compose/prometheus.yaml',
+      'deploy/kubernetes/components/monitoring/objects.yaml',
+    ])
+      expect(read(path).match(/(?<=^ +|targetLabel: )\w*cluster\b/gm)).toEqual(['synod_cluster']);
   });
 
   test('each alert has one runbook, which names all its conditions', () => {

@@ -12,6 +12,7 @@ import { catalogue, readScrape } from '../../deploy/monitoring/catalogue.ts';
 import { DASHBOARDS } from '../../deploy/monitoring/files.ts';
 import { readRules } from '../../deploy/monitoring/rules.ts';
 import { prometheusConfig } from '../../deploy/monitoring/prometheus/config.ts';
+import { connect } from '../../shared/client/index.ts';
 import { Harness, ROOT, built, eventually } from '../support/cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { HANGS_MS } from '../support/until.ts';
@@ -27,7 +28,9 @@ const asked: Asked[] = [
   ...ruleQueries(groups),
 ];
 
-const CAN_DECIDE = asked.find(({ by }) => by === 'cluster / Can decide')!.expr;
+const queriesOf = (title: string): string[] =>
+  asked.flatMap(({ by, expr }) => (by === `cluster / ${title}` ? expr : []));
+const WORKS = queriesOf('Reads and writes work')[0]!;
 
 interface Series {
   readonly labels: Readonly<Record<string, string>>;
@@ -54,7 +57,7 @@ there('on a cluster to which everything is done', () => {
     const [port = 0] = await freePorts(1);
     writeFileSync(configFile, prometheusConfig({ cluster: 'tried', targets, ruleFiles, intervalSeconds: 1 }));
     prometheus = await startPrometheus({ program, configFile, data: join(folder, 'tsdb'), port });
-    await seen(`(${CAN_DECIDE}) == 1`);
+    await seen(`(${WORKS}) == 1`);
     await new Workload(harness, seen).run();
   });
   afterAll(async () => {
@@ -157,9 +160,28 @@ there('on a cluster to which everything is done', () => {
     }
   });
 
-  test('Can decide says no while proposers are cut off, and when none runs', async () => {
-    const answers = async (): Promise<string> =>
-      (await seriesOf(CAN_DECIDE)).map(({ numbers }) => numbers.join('')).join();
+  test('the cluster dashboard shows two paused acceptors as an outage, and counts the quorums that failed', async () => {
+    const { cluster } = harness;
+    const [answers] = queriesOf('A quorum answers');
+    // A shorter window lets the failures of the workload pass first.
+    const failed = queriesOf('Failed quorums').map((expr) => expr.replace('[5m]', '[10s]'));
+    for (const expr of failed) await seen(`${expr} == 0`);
+    await seen(`min(${answers}) == 1 and on () (${WORKS}) == 1`);
+    const client = connect({ cluster: cluster.id, proposers: cluster.addresses('proposer'), timeoutMs: HANGS_MS });
+    for (const id of [1, 2]) cluster.kill('acceptor', id, 'SIGSTOP');
+    const proposed = client.propose('paused', 'waits');
+    try {
+      await seen(`max(${answers}) == 0 and on () (${WORKS}) == 0`);
+      for (const expr of failed) await seen(`${expr} > 0`);
+    } finally {
+      for (const id of [1, 2]) cluster.kill('acceptor', id, 'SIGCONT');
+      await proposed.finally(() => client.close());
+    }
+    await seen(`(${WORKS}) == 1`);
+  });
+
+  test('Reads and writes work says no while proposers are cut off, and when none runs', async () => {
+    const answers = async (): Promise<string> => (await seriesOf(WORKS)).map(({ numbers }) => numbers.join('')).join();
     expect(await answers()).toMatch(/^[01]*10+1[01]*$/);
     for (const id of [1, 2]) await harness.end('proposer', id);
     await seen('absent(synod_proposer_ready)');

@@ -7,7 +7,6 @@ export const UNSHOWN: Readonly<Record<string, string>> = {
     'the alert SynodLogStopped reports it, and the log of the proposer names the logs and the reasons',
   synod_acceptor_refused_logs: 'the alert SynodJournalFull reports it, and synodctl status names the logs',
   synod_acceptor_zone_may_fail: 'the alert SynodZoneNeeded reports it, and synodctl status gives the reason',
-  synod_learner_kv_full: 'the alert SynodStoreFull reports it, and synodctl status names the stores',
   synod_learner_disk_nearly_full: 'the alert SynodLearnerDiskNearlyFull reports it',
   synod_learner_backup_expected: 'the alert SynodBackupOld depends on it, and synodctl status names a missing backup',
   synod_learner_backup_failing: 'the alert SynodBackupFailing reports it, and synodctl status shows the cause',

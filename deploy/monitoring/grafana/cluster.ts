@@ -1,4 +1,4 @@
-/** The dashboard to open first: can it decide and how fast, is it healthy, what became of proposals, who leads. */
+/** The dashboard to open first: can clients read and write and how fast, is it healthy, what became of proposals, who leads. */
 import { CLUSTER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import {
@@ -20,19 +20,23 @@ import {
 
 const READY = `{__name__=~"synod_(acceptor|proposer|learner)_ready",${CLUSTER},role=~"$role"}`;
 
+/** Each factor is 1 or 0. A proposer stays ready until two probes have failed, so its quorum is checked as well. */
+const SERVES = [
+  `max by (synod_cluster) (synod_proposer_ready{${CLUSTER}} * ignoring (phase) synod_proposer_quorum_connected{${CLUSTER},phase="accept"})`,
+  `max by (synod_cluster) (synod_learner_ready{${CLUSTER}})`,
+  `(max by (synod_cluster) (synod_learner_kv_full{${CLUSTER}}) == bool 0)`,
+].join(' * ');
+
+const NO_PROBES = `${CLUSTER},protocol!="probe"`;
+
 const FIRST: Row = {
-  title: 'Can it decide, and how fast?',
+  title: 'Can clients read and write, and how fast?',
   panels: [
     stat({
-      title: 'Can decide',
-      help: 'Whether some proposer is ready: a quorum of acceptors answers it, and it reaches a learner. If not, synodctl status says why.',
-      // Without any proposer, the answer is no, and not missing.
-      queries: [
-        [
-          `max by (cluster) (synod_proposer_ready{${CLUSTER}}) or 0 * max by (cluster) (up{${CLUSTER},job="synod"})`,
-          '{{cluster}}',
-        ],
-      ],
+      title: 'Reads and writes work',
+      help: 'Whether a ready proposer hears a quorum of acceptors, a learner is ready, and no store is full. If not, synodctl status says why. It also names single logs that are stopped.',
+      // Without any proposer or learner, the answer is no, and not missing.
+      queries: [[`${SERVES} or 0 * max by (synod_cluster) (up{${CLUSTER},job="synod"})`, '{{synod_cluster}}']],
       steps: BAD_BELOW_ONE,
       words: YES_OR_NO,
       width: 3,
@@ -40,7 +44,7 @@ const FIRST: Row = {
     }),
     lines({
       title: 'Promise latency',
-      help: 'From a Prepare to the promise of one acceptor, over all acceptors. With a steady leader, these are the probes.',
+      help: 'From a Prepare, which begins an election, to the promise of one acceptor, over all acceptors. With a steady leader, these are the probes.',
       queries: quantiles('synod_proposer_promise_seconds', CLUSTER),
       unit: 's',
       width: 7,
@@ -56,11 +60,11 @@ const FIRST: Row = {
     }),
     lines({
       title: 'Quorum outcomes',
-      help: 'How phases ended: reached, rejected by a higher ballot, timeout, or for FAST collision and recovered. If hardly any prepare is reached, no leader can be elected.',
+      help: 'How phases ended: reached, rejected by a higher ballot (in etcd: term), timeout, or for FAST collision and recovered. If hardly any prepare is reached, no leader can be elected. Probes are not included.',
       queries: [
         [
           // Outcomes that never happened would only fill the legend.
-          `${rate('synod_proposer_quorums_total', 'phase, result', CLUSTER)} and sum by (phase, result) (synod_proposer_quorums_total{${CLUSTER}}) > 0`,
+          `${rate('synod_proposer_quorums_total', 'phase, result', NO_PROBES)} and sum by (phase, result) (synod_proposer_quorums_total{${NO_PROBES}}) > 0`,
           '{{phase}} {{result}}',
         ],
       ],
@@ -75,15 +79,24 @@ const HEALTH: Row = {
   panels: [
     stat({
       title: 'A quorum answers',
-      help: 'Whether a proposer got its probe chosen in the last 90 seconds. Each runs a complete round every 10 s, even without proposals.',
+      help: 'Whether some proposer has heard enough acceptors in the last 3 seconds for each phase: prepare elects a leader, and accept commits a write.',
       queries: [
-        [
-          `sum by (cluster) (increase(synod_proposer_proposals_total{${CLUSTER},protocol="probe",outcome="chosen"}[90s])) > bool 0`,
-          '{{cluster}}',
-        ],
+        [`min by (phase) (max by (synod_cluster, phase) (synod_proposer_quorum_connected{${CLUSTER}}))`, '{{phase}}'],
       ],
       steps: BAD_BELOW_ONE,
       words: YES_OR_NO,
+    }),
+    stat({
+      title: 'Failed quorums',
+      help: 'How often no quorum answered in time, in the last 5 minutes. Probes are rounds that each proposer runs every 10 s, so they fail in an idle cluster too.',
+      queries: [
+        [`round(sum(increase(synod_proposer_quorums_total{${NO_PROBES},result="timeout"}[5m])))`, 'for clients'],
+        [
+          `round(sum(increase(synod_proposer_proposals_total{${CLUSTER},protocol="probe",outcome="timeout"}[5m])))`,
+          'probes',
+        ],
+      ],
+      steps: BAD_ABOVE_ZERO,
     }),
     stat({
       title: 'Alerts',
@@ -99,26 +112,17 @@ const HEALTH: Row = {
     }),
     stat({
       title: 'Acceptors connected',
-      help: 'Acceptors that take part and are connected to a proposer. Without a quorum, nothing is chosen.',
+      help: 'Acceptors that take part and answer a proposer. Without a quorum, nothing is committed.',
       queries: [
-        [`sum(max by (cluster, acceptor) (synod_proposer_acceptor_connected{${CLUSTER}}))`, 'connected'],
-        [`count(max by (cluster, acceptor) (synod_proposer_acceptor_connected{${CLUSTER}}))`, 'of'],
+        [`sum(max by (synod_cluster, acceptor) (synod_proposer_acceptor_connected{${CLUSTER}}))`, 'connected'],
+        [`count(max by (synod_cluster, acceptor) (synod_proposer_acceptor_connected{${CLUSTER}}))`, 'of'],
       ],
       steps: PLAIN,
     }),
     stat({
-      title: 'Quorums connected',
-      help: 'Whether the connected acceptors are sufficient for each phase: prepare elects a leader, accept chooses values.',
-      queries: [
-        [`min by (phase) (max by (cluster, phase) (synod_proposer_quorum_connected{${CLUSTER}}))`, '{{phase}}'],
-      ],
-      steps: BAD_BELOW_ONE,
-      words: YES_OR_NO,
-    }),
-    stat({
       title: 'Logs without a leader',
       help: 'Logs with proposals that wait because there is no leader. This is normal for a moment after a failure.',
-      queries: [[`sum(max by (cluster) (synod_proposer_leaderless_logs{${CLUSTER}}))`, 'logs']],
+      queries: [[`sum(max by (synod_cluster) (synod_proposer_leaderless_logs{${CLUSTER}}))`, 'logs']],
       steps: BAD_ABOVE_ZERO,
     }),
     stat({
@@ -150,7 +154,7 @@ const PROPOSALS: Row = {
     lines({
       title: 'Proposals by outcome',
       help: 'The answers to clients: chosen, known (a retry that had already taken effect), refused, timeout. Probes are not included.',
-      queries: [[rate('synod_proposer_proposals_total', 'outcome', `${CLUSTER},protocol!="probe"`), '{{outcome}}']],
+      queries: [[rate('synod_proposer_proposals_total', 'outcome', NO_PROBES), '{{outcome}}']],
       stacked: true,
     }),
     lines({
@@ -162,8 +166,8 @@ const PROPOSALS: Row = {
       title: 'Failed proposals',
       help: 'The share of proposals that were refused or timed out, over five minutes. An alert fires above 1 %.',
       queries: [
-        [`cluster:synod_proposer_timeouts:ratio5m{${CLUSTER}}`, 'timeout {{cluster}}'],
-        [`cluster:synod_proposer_refusals:ratio5m{${CLUSTER}}`, 'refused {{cluster}}'],
+        [`cluster:synod_proposer_timeouts:ratio5m{${CLUSTER}}`, 'timeout {{synod_cluster}}'],
+        [`cluster:synod_proposer_refusals:ratio5m{${CLUSTER}}`, 'refused {{synod_cluster}}'],
       ],
       unit: 'percentunit',
       steps: badFrom(0.01),
@@ -212,7 +216,7 @@ const LEADERS: Row = {
     lines({
       title: 'Logs led',
       help: 'The number of logs that each proposer leads. Zero everywhere is normal if only Basic and FAST are used.',
-      queries: [[`sum by (cluster, id) (synod_proposer_led_logs{${CLUSTER}})`, 'proposer {{id}}']],
+      queries: [[`sum by (synod_cluster, id) (synod_proposer_led_logs{${CLUSTER}})`, 'proposer {{id}}']],
       unit: 'none',
       isState: true,
       stacked: true,
@@ -225,7 +229,7 @@ const LEADERS: Row = {
     lines({
       title: 'Learner lag in slots',
       help: 'Slots with votes that are not applied yet. The lag follows the load and must return to 0.',
-      queries: [[`sum by (cluster, id) (synod_learner_lag_slots{${CLUSTER}})`, 'learner {{id}}']],
+      queries: [[`sum by (synod_cluster, id) (synod_learner_lag_slots{${CLUSTER}})`, 'learner {{id}}']],
       unit: 'short',
       steps: badFrom(10_000),
     }),
@@ -251,14 +255,14 @@ const LEADERS: Row = {
     lines({
       title: 'Learned slots',
       help: 'Slots per second that each learner learned to be chosen. All learners learn all slots.',
-      queries: [[rate('synod_learner_learned_slots_total', 'cluster, id', CLUSTER), 'learner {{id}}']],
+      queries: [[rate('synod_learner_learned_slots_total', 'synod_cluster, id', CLUSTER), 'learner {{id}}']],
     }),
     table({
       title: 'Versions',
       help: 'The version that each member runs. Two versions are normal only during an update.',
       queries: [
         [
-          `max by (cluster, role, id, version, instance) ({__name__=~"synod_(acceptor|proposer|learner)_build_info",${CLUSTER},role=~"$role"})`,
+          `max by (synod_cluster, role, id, version, instance) ({__name__=~"synod_(acceptor|proposer|learner)_build_info",${CLUSTER},role=~"$role"})`,
           '',
         ],
       ],
@@ -304,7 +308,7 @@ export const cluster = dashboard({
   uid: 'cluster',
   title: 'Synod / Cluster',
   description:
-    'Start here: can the cluster decide, how long do the phases take, is it healthy, what happens to proposals, which proposers lead?',
+    'Start here: can clients read and write, how long do the phases take, is it healthy, what happens to proposals, which proposers lead?',
   roles: true,
   rows: [FIRST, HEALTH, PROPOSALS, LATENCY, LEADERS, CHANGES],
 });

@@ -17,7 +17,7 @@ import { DataqueryBuilder } from '@grafana/grafana-foundation-sdk/prometheus';
 import { DATASOURCE } from './panels.ts';
 
 /** Matches what the variable `cluster` chose. All of them by default, those without such a label included. */
-export const CLUSTER = 'cluster=~"$cluster"';
+export const CLUSTER = 'synod_cluster=~"$cluster"';
 /** Matches the members that the variable `instance` chose. */
 export const MEMBER = `${CLUSTER},instance=~"$instance"`;
 
@@ -44,12 +44,12 @@ export interface Page {
 }
 
 /** A variable with values of a label, all of them by default. */
-function labelVariable(name: string, metric: string, help: string): QueryVariableBuilder {
+function labelVariable(name: string, metric: string, help: string, label = name): QueryVariableBuilder {
   return new QueryVariableBuilder(name)
     .label(name)
     .description(help)
     .datasource(DATASOURCE)
-    .query(`label_values(${metric}, ${name})`)
+    .query(`label_values(${metric}, ${label})`)
     .refresh(VariableRefresh.OnTimeRangeChanged)
     .sort(VariableSort.NaturalAsc)
     .multi(true)
@@ -69,7 +69,7 @@ function leaderChanges(): AnnotationQueryBuilder {
       new DataqueryBuilder()
         .refId('leaders')
         .expr(
-          `sum by (cluster, id) (increase(synod_proposer_leader_changes_total{${CLUSTER},change="taken"}[$__rate_interval])) > 0`,
+          `sum by (synod_cluster, id) (increase(synod_proposer_leader_changes_total{${CLUSTER},change="taken"}[$__rate_interval])) > 0`,
         ),
     )
     .titleFormat('proposer {{id}} leads');
@@ -102,7 +102,9 @@ export function dashboard(page: Page): Dashboard {
         value: 'synod-prometheus',
       }),
     )
-    .withVariable(labelVariable('cluster', 'synod_proposer_ready', 'The clusters that this Prometheus scrapes'));
+    .withVariable(
+      labelVariable('cluster', 'synod_proposer_ready', 'The clusters that this Prometheus scrapes', 'synod_cluster'),
+    );
   if (page.roles === true)
     made.withVariable(
       labelVariable(

@@ -68,7 +68,7 @@ const COLLISIONS: Row = {
     lines({
       title: 'Collisions per proposal',
       help: 'Over five minutes. Above 0.2, a log is better off with a leader. Synod gives it one and tries fast voting again later.',
-      queries: [[`cluster:synod_proposer_collisions:ratio5m{${CLUSTER}}`, '{{cluster}}']],
+      queries: [[`cluster:synod_proposer_collisions:ratio5m{${CLUSTER}}`, '{{synod_cluster}}']],
       unit: 'percentunit',
       steps: badFrom(0.2),
     }),

@@ -1,5 +1,5 @@
 /** One learner or several: whether they keep up and agree, what readers get, and their disks. */
-import { MEMBER, dashboard, rate } from './dashboard.ts';
+import { CLUSTER, MEMBER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { BAD_ABOVE_ZERO, PLAIN, badFrom, buckets, heatmap, lines, quantiles, stat } from './panels.ts';
 import { basics, processRow } from './process.ts';
@@ -128,7 +128,7 @@ const STORE: Row = {
       help: 'The same as numbers. An alert fires if the 99th percentile over five minutes is above 250 ms.',
       queries: [
         ...quantiles('synod_learner_apply_seconds', MEMBER, 'id'),
-        [`cluster_id:synod_learner_apply_seconds:p99_5m{cluster=~"$cluster"}`, '99 % of 5 minutes {{id}}'],
+        [`cluster_id:synod_learner_apply_seconds:p99_5m{${CLUSTER}}`, '99 % of 5 minutes {{id}}'],
       ],
       unit: 's',
       width: 12,

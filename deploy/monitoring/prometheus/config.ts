@@ -3,7 +3,7 @@ import { stringify } from 'yaml';
 import type { TlsFiles } from '../../../shared/client/index.ts';
 
 export interface PrometheusConfig {
-  /** The label `cluster` of every series. */
+  /** The label `synod_cluster` of every series. */
   readonly cluster: string;
   /** `127.0.0.1:8101`, … */
   readonly targets: readonly string[];
@@ -29,7 +29,7 @@ export function prometheusConfig(options: PrometheusConfig): string {
         ...(tls === undefined
           ? {}
           : { scheme: 'https', tls_config: { ca_file: tls.ca, cert_file: tls.cert, key_file: tls.key } }),
-        static_configs: [{ targets: [...targets], labels: { cluster } }],
+        static_configs: [{ targets: [...targets], labels: { synod_cluster: cluster } }],
       },
     ],
   };

@@ -18,4 +18,4 @@ scrape_configs:
           - 127.0.0.1:8301
           - 127.0.0.1:8302
         labels:
-          cluster: local
+          synod_cluster: local

@@ -370,9 +370,10 @@ class ProposerProcess implements RunningProposer {
       waitingForLogs: () => node.intake.waiting,
       led: () => machine.ledCount,
       peersAlive: () => node.livePeers().length,
-      acceptorsConnected: () => bitCount(links.acceptors.connected),
-      isConnected: (position) => (links.acceptors.connected & (1 << position)) !== 0,
-      hasQuorum: (phase) => machine.quorum[phase === 'prepare' ? 'isPhase1' : 'isPhase2'](links.acceptors.connected),
+      // The connection to a paused acceptor stays open, so these count only acceptors that answer heartbeats.
+      acceptorsConnected: () => bitCount(links.acceptors.heard),
+      isConnected: (position) => (links.acceptors.heard & (1 << position)) !== 0,
+      hasQuorum: (phase) => machine.quorum[phase === 'prepare' ? 'isPhase1' : 'isPhase2'](links.acceptors.heard),
       stoppedLogs: () => machine.stopped.size,
       learnersReachable: () => links.learners.reachable,
     });

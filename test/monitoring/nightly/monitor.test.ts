@@ -61,7 +61,7 @@ async function monitored(
     child.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
     await eventually('it is ready', () => said.includes('\n'));
     const { url, targets } = JSON.parse(said) as { url: string; targets: string[] };
-    const query = encodeURIComponent(`sum(up{job="synod",cluster="local"}) and count(up) == ${targets.length}`);
+    const query = encodeURIComponent(`sum(up{job="synod",synod_cluster="local"}) and count(up) == ${targets.length}`);
     await eventually('as many members are scraped as there should be', async () => {
       const answer = await fetch(`${url}/api/v1/query?query=${query}`);
       const { data: found } = (await answer.json()) as { data: { result: { value: [number, string] }[] } };

@@ -19,13 +19,14 @@ spec:
         keySecret: { name: {{ $name }}-prometheus-tls, key: tls.key }
       interval: 15s
       scrapeTimeout: 10s
-      # What the rules and dashboards expect: the job synod, and a cluster to tell this one from others by.
+      # What the rules and dashboards expect: the job synod, and a label that tells this cluster from others.
+      # The operator adds `namespace`. `cluster` is left to the external label that names the Kubernetes cluster.
       relabelings:
         - { targetLabel: job, replacement: synod }
         - sourceLabels: [__meta_kubernetes_namespace]
-          targetLabel: cluster
+          targetLabel: synod_cluster
           {{- if ne $name "synod" }}
-          replacement: $1/{{ .Release.Name }}
+          replacement: $1/{{ $name }}
           {{- end }}
         - { sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
 {{- if .Values.monitoring.alerts }}

@@ -35,7 +35,7 @@ spec:
           replacement: synod
         - sourceLabels:
             - __meta_kubernetes_namespace
-          targetLabel: cluster
+          targetLabel: synod_cluster
         - sourceLabels:
             - __meta_kubernetes_pod_name
           targetLabel: instance

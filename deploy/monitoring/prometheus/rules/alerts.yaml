@@ -2,7 +2,10 @@
 # rule for each, told apart by the label `condition`. `severity: critical` justifies waking somebody up: proposals fail,
 # or a guarantee is in question. `warning` can wait until the next working day.
 #
-# The rules expect Prometheus to scrape all roles at least every 15 s, under the job `synod` and with a label `cluster`.
+# The rules expect Prometheus to scrape all roles at least every 15 s, under the job `synod` and with a label
+# `synod_cluster`. They keep `namespace`, by which Alertmanager routes. The external label `synod_runbooks` gives the URL
+# at which docs/run/alerts.md can be read.
+#
 # Every comparison is at the end of its line and has a number on its right, so that a test can query both sides. Rules
 # on values over five minutes wait for ten, so that a single slow moment does not fire them.
 groups:
@@ -10,76 +13,76 @@ groups:
     rules:
       - alert: SynodNoQuorum
         expr: |-
-          sum by (cluster) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) == 0
+          sum by (namespace, synod_cluster) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) == 0
         for: 30s
         labels:
           severity: critical
           condition: probes
         annotations:
-          summary: No probe is chosen in cluster {{ $labels.cluster }}
+          summary: No probe is chosen in cluster {{ $labels.synod_cluster }}
           description: >-
-            No proposer of cluster {{ $labels.cluster }} got a probe chosen in the last 90 seconds, although each tries every 10 s. Proposals fail,
+            No proposer of cluster {{ $labels.synod_cluster }} got a probe chosen in the last 90 seconds, although each tries every 10 s. Proposals fail,
             unless a leader goes on with a smaller phase-2 quorum. Linearizable reads fail if learners reach no phase-1 quorum.
             Values that were already chosen are safe.
-          runbook: docs/run/alerts.md#synodnoquorum
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodnoquorum'
 
       - alert: SynodNoQuorum
         expr: |-
-          max by (cluster, phase) (synod_proposer_quorum_connected) == 0
+          max by (namespace, synod_cluster, phase) (synod_proposer_quorum_connected) == 0
         for: 20s
         labels:
           severity: critical
           condition: connections
         annotations:
-          summary: Too few acceptors are connected in cluster {{ $labels.cluster }}
+          summary: Too few acceptors are connected in cluster {{ $labels.synod_cluster }}
           description: >-
-            No proposer of cluster {{ $labels.cluster }} is connected to enough acceptors for the {{ $labels.phase }} phase.
-            {{ with printf `sum(max by (acceptor) (synod_proposer_acceptor_connected{cluster="%s"}))` $labels.cluster | query }}Acceptors connected to some proposer: {{ . | first | value | humanize }}.{{ end }}
-          runbook: docs/run/alerts.md#synodnoquorum
+            No proposer of cluster {{ $labels.synod_cluster }} is connected to enough acceptors for the {{ $labels.phase }} phase.
+            {{ with printf `sum(max by (acceptor) (synod_proposer_acceptor_connected{synod_cluster="%s"}))` $labels.synod_cluster | query }}Acceptors connected to some proposer: {{ . | first | value | humanize }}.{{ end }}
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodnoquorum'
 
       - alert: SynodProposalsFailing
         expr: |-
-          count by (cluster) (up{job="synod"}) > 0
-          unless on (cluster)
-          count by (cluster) (synod_proposer_ready) > 0
+          count by (namespace, synod_cluster) (up{job="synod"}) > 0
+          unless on (namespace, synod_cluster)
+          count by (namespace, synod_cluster) (synod_proposer_ready) > 0
         for: 1m
         labels:
           severity: critical
           condition: no-proposer
         annotations:
-          summary: Cluster {{ $labels.cluster }} has no proposer
+          summary: Cluster {{ $labels.synod_cluster }} has no proposer
           description: >-
-            Prometheus reads members of cluster {{ $labels.cluster }} ({{ $value | humanize }}), but no proposer has answered for a minute.
+            Prometheus reads members of cluster {{ $labels.synod_cluster }} ({{ $value | humanize }}), but no proposer has answered for a minute.
             Proposals fail, and alerts based on the metrics of proposers cannot fire.
-          runbook: docs/run/alerts.md#synodproposalsfailing
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodproposalsfailing'
 
       - alert: SynodProposalsFailing
         expr: |-
-          max by (cluster) (synod_proposer_learners_reachable) == 0
+          max by (namespace, synod_cluster) (synod_proposer_learners_reachable) == 0
         for: 1m
         labels:
           severity: critical
           condition: no-learner
         annotations:
-          summary: No proposer reaches a learner in cluster {{ $labels.cluster }}
+          summary: No proposer reaches a learner in cluster {{ $labels.synod_cluster }}
           description: >-
-            For a minute, no proposer of cluster {{ $labels.cluster }} has reached any learner. New leaders cannot start. If the learners are
+            For a minute, no proposer of cluster {{ $labels.synod_cluster }} has reached any learner. New leaders cannot start. If the learners are
             down, journals are not trimmed either.
-          runbook: docs/run/alerts.md#synodproposalsfailing
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodproposalsfailing'
 
       - alert: SynodProposalsFailing
         expr: |-
-          max by (cluster) (synod_proposer_leaderless_logs) > 0
+          max by (namespace, synod_cluster) (synod_proposer_leaderless_logs) > 0
         for: 30s
         labels:
           severity: critical
           condition: no-leader
         annotations:
-          summary: Logs of cluster {{ $labels.cluster }} wait for a leader
+          summary: Logs of cluster {{ $labels.synod_cluster }} wait for a leader
           description: >-
-            For 30 s, proposals have been waiting in logs ({{ $value | humanize }}) of cluster {{ $labels.cluster }} that have no leader.
+            For 30 s, proposals have been waiting in logs ({{ $value | humanize }}) of cluster {{ $labels.synod_cluster }} that have no leader.
             Normally, a leader is found within a second.
-          runbook: docs/run/alerts.md#synodproposalsfailing
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodproposalsfailing'
 
       - alert: SynodProposalsFailing
         expr: |-
@@ -89,11 +92,11 @@ groups:
           severity: critical
           condition: timeouts
         annotations:
-          summary: Proposals time out in cluster {{ $labels.cluster }}
+          summary: Proposals time out in cluster {{ $labels.synod_cluster }}
           description: >-
-            {{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.cluster }} reached their deadline in the last 5 minutes,
+            {{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.synod_cluster }} reached their deadline in the last 5 minutes,
             with outcome none or unknown.
-          runbook: docs/run/alerts.md#synodproposalsfailing
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodproposalsfailing'
 
       - alert: SynodProposalsFailing
         expr: |-
@@ -103,11 +106,11 @@ groups:
           severity: warning
           condition: refusals
         annotations:
-          summary: Proposals are refused in cluster {{ $labels.cluster }}
+          summary: Proposals are refused in cluster {{ $labels.synod_cluster }}
           description: >-
-            {{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.cluster }} were refused in the last 5 minutes, because of
+            {{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.synod_cluster }} were refused in the last 5 minutes, because of
             too much load, full journals or invalid requests.
-          runbook: docs/run/alerts.md#synodproposalsfailing
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodproposalsfailing'
 
       - alert: SynodMemberDown
         expr: |-
@@ -117,135 +120,135 @@ groups:
           severity: warning
           condition: scrape
         annotations:
-          summary: Prometheus cannot read {{ $labels.instance }} of cluster {{ $labels.cluster }}
+          summary: Prometheus cannot read {{ $labels.instance }} of cluster {{ $labels.synod_cluster }}
           description: >-
-            For a minute, Prometheus could not read /metrics of {{ $labels.instance }} in cluster {{ $labels.cluster }}. The process is down,
+            For a minute, Prometheus could not read /metrics of {{ $labels.instance }} in cluster {{ $labels.synod_cluster }}. The process is down,
             blocked, or cut off from Prometheus.
-          runbook: docs/run/alerts.md#synodmemberdown
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberdown'
 
       - alert: SynodMemberDown
         expr: |-
-          max by (cluster, acceptor) (synod_proposer_acceptor_connected) == 0
+          max by (namespace, synod_cluster, acceptor) (synod_proposer_acceptor_connected) == 0
         for: 1m
         labels:
           severity: warning
           condition: acceptor
         annotations:
-          summary: No proposer reaches acceptor {{ $labels.acceptor }} of cluster {{ $labels.cluster }}
+          summary: No proposer reaches acceptor {{ $labels.acceptor }} of cluster {{ $labels.synod_cluster }}
           description: >-
-            For a minute, no proposer of cluster {{ $labels.cluster }} has been connected to acceptor {{ $labels.acceptor }}, or the acceptor
+            For a minute, no proposer of cluster {{ $labels.synod_cluster }} has been connected to acceptor {{ $labels.acceptor }}, or the acceptor
             refuses to take part. The others continue while they have a quorum.
-          runbook: docs/run/alerts.md#synodmemberdown
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberdown'
 
       - alert: SynodMemberDown
         expr: |-
-          sum by (cluster, id) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) == 0
-          and on (cluster)
-          sum by (cluster) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) > 0
+          sum by (namespace, synod_cluster, id) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) == 0
+          and on (namespace, synod_cluster)
+          sum by (namespace, synod_cluster) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) > 0
         for: 1m
         labels:
           severity: warning
           condition: proposer
         annotations:
-          summary: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} is partitioned
+          summary: Proposer {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is partitioned
           description: >-
-            Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} got no probe chosen in the last 90 seconds, while others did. Clients
+            Proposer {{ $labels.id }} of cluster {{ $labels.synod_cluster }} got no probe chosen in the last 90 seconds, while others did. Clients
             that reach only this proposer get no answers.
-          runbook: docs/run/alerts.md#synodmemberdown
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberdown'
 
       # A pod that is not scheduled is no target, so the condition `scrape` does not see it.
       - alert: SynodMemberDown
         expr: |-
-          min by (cluster) (synod_acceptor_holders_missing) > 0
+          min by (namespace, synod_cluster) (synod_acceptor_holders_missing) > 0
         for: 5m
         labels:
           severity: warning
           condition: learners
         annotations:
-          summary: Too few learners follow the acceptors of cluster {{ $labels.cluster }}
+          summary: Too few learners follow the acceptors of cluster {{ $labels.synod_cluster }}
           description: >-
-            For five minutes, every acceptor of cluster {{ $labels.cluster }} has had too few learners with all trimmed values
+            For five minutes, every acceptor of cluster {{ $labels.synod_cluster }} has had too few learners with all trimmed values
             (missing: {{ $value | humanize }}). Journals are not trimmed, and the cluster survives fewer losses than its acceptors would.
-          runbook: docs/run/alerts.md#synodmemberdown
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberdown'
 
       - alert: SynodMemberDown
         expr: |-
-          max by (cluster, role, id) (changes(process_start_time_seconds{job="synod"}[15m])) > 3
+          max by (namespace, synod_cluster, role, id) (changes(process_start_time_seconds{job="synod"}[15m])) > 3
         labels:
           severity: warning
           condition: restarts
         annotations:
-          summary: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} keeps restarting'
+          summary: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} keeps restarting'
           description: >-
-            {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} started {{ $value | printf "%.0f" }} times in the last 15
+            {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} started {{ $value | printf "%.0f" }} times in the last 15
             minutes.
-          runbook: docs/run/alerts.md#synodmemberdown
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberdown'
 
       - alert: SynodAcceptorNotVoting
         expr: |-
-          max by (cluster, id) (synod_acceptor_speaks) == 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_speaks) == 0
           unless
-          max by (cluster, id) (synod_acceptor_spare) > 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_spare) > 0
         for: 1m
         labels:
           severity: critical
           condition: disk-in-doubt
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses to take part
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refuses to take part
           description: >-
-            For a minute, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has neither promised nor voted, because it is not sure
+            For a minute, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has neither promised nor voted, because it is not sure
             that its disk is complete (R5). Its log output and its readiness check say why.
-          runbook: docs/run/alerts.md#synodacceptornotvoting
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodacceptornotvoting'
 
       # Longer than replace.after of the manifests: a standby that is taken in by then needs nobody.
       - alert: SynodAcceptorNotVoting
         expr: |-
-          max by (cluster, id) (synod_acceptor_spare) > 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_spare) > 0
         for: 10m
         labels:
           severity: warning
           condition: standby
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} waits to become a member
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} waits to become a member
           description: >-
-            For ten minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has been running without being a member. Its disk is
+            For ten minutes, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has been running without being a member. Its disk is
             new, or it was removed. Its readiness check says which.
-          runbook: docs/run/alerts.md#synodacceptornotvoting
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodacceptornotvoting'
 
       # Acceptors that are standbys, or copy logs, are not ready either. They have conditions of their own.
       - alert: SynodNotReady
         expr: |-
-          max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_ready"}) == 0
+          max by (namespace, synod_cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_ready"}) == 0
           unless
-          max by (cluster, role, id) (synod_acceptor_complete) == 0
+          max by (namespace, synod_cluster, role, id) (synod_acceptor_complete) == 0
         for: 2m
         labels:
           severity: warning
           condition: readiness
         annotations:
-          summary: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} is not ready'
+          summary: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is not ready'
           description: >-
-            For two minutes, /readyz of {{ $labels.role }} {{ $labels.id }} in cluster {{ $labels.cluster }} has not returned 200. It names
+            For two minutes, /readyz of {{ $labels.role }} {{ $labels.id }} in cluster {{ $labels.synod_cluster }} has not returned 200. It names
             the failed check.
-          runbook: docs/run/alerts.md#synodnotready
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodnotready'
 
       - alert: SynodNotReady
         expr: |-
-          max by (cluster, id) (synod_acceptor_complete) == 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_complete) == 0
           and
-          max by (cluster, id) (synod_acceptor_spare) == 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_spare) == 0
           and
-          max by (cluster, id) (synod_acceptor_configuration) > 1
+          max by (namespace, synod_cluster, id) (synod_acceptor_configuration) > 1
         for: 10m
         labels:
           severity: warning
           condition: state-transfer
         annotations:
-          summary: A change of acceptors does not finish in cluster {{ $labels.cluster }}
+          summary: A change of acceptors does not finish in cluster {{ $labels.synod_cluster }}
           description: >-
-            For ten minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has been copying logs. Until it has all, it depends on
+            For ten minutes, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has been copying logs. Until it has all, it depends on
             the disks of other acceptors, also of those that were removed.
-          runbook: docs/run/alerts.md#synodnotready
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodnotready'
 
       - alert: SynodMemberSlow
         expr: |-
@@ -255,11 +258,11 @@ groups:
           severity: warning
           condition: fsync
         annotations:
-          summary: The disk of acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} is slow
+          summary: The disk of acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is slow
           description: >-
-            In the last 5 minutes, one percent of the syncs of acceptor {{ $labels.id }} in cluster {{ $labels.cluster }} took
+            In the last 5 minutes, one percent of the syncs of acceptor {{ $labels.id }} in cluster {{ $labels.synod_cluster }} took
             {{ $value | humanizeDuration }} or longer. An acceptor sends a vote only after its sync.
-          runbook: docs/run/alerts.md#synodmemberslow
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberslow'
 
       - alert: SynodMemberSlow
         expr: |-
@@ -269,15 +272,15 @@ groups:
           severity: warning
           condition: transactions
         annotations:
-          summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.cluster }} is slow
+          summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is slow
           description: >-
-            In the last 5 minutes, one percent of the transactions of learner {{ $labels.id }} in cluster {{ $labels.cluster }} took
+            In the last 5 minutes, one percent of the transactions of learner {{ $labels.id }} in cluster {{ $labels.synod_cluster }} took
             {{ $value | humanizeDuration }} or longer.
-          runbook: docs/run/alerts.md#synodmemberslow
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberslow'
 
       - alert: SynodMemberSlow
         expr: |-
-          cluster_acceptor:synod_proposer_accept_seconds:p95_5m / on (cluster) group_left () quantile by (cluster) (0.5, cluster_acceptor:synod_proposer_accept_seconds:p95_5m) > 4
+          cluster_acceptor:synod_proposer_accept_seconds:p95_5m / on (namespace, synod_cluster) group_left () quantile by (namespace, synod_cluster) (0.5, cluster_acceptor:synod_proposer_accept_seconds:p95_5m) > 4
           and
           cluster_acceptor:synod_proposer_accept_seconds:p95_5m > 0.05
         for: 10m
@@ -285,66 +288,66 @@ groups:
           severity: warning
           condition: votes
         annotations:
-          summary: Acceptor {{ $labels.acceptor }} of cluster {{ $labels.cluster }} is slower than the others
+          summary: Acceptor {{ $labels.acceptor }} of cluster {{ $labels.synod_cluster }} is slower than the others
           description: >-
-            The votes of acceptor {{ $labels.acceptor }} in cluster {{ $labels.cluster }} take {{ $value | printf "%.1f" }} times as long as
+            The votes of acceptor {{ $labels.acceptor }} in cluster {{ $labels.synod_cluster }} take {{ $value | printf "%.1f" }} times as long as
             those of the median acceptor (95th percentile over 5 minutes). Nobody waits for it while the others have a quorum.
-          runbook: docs/run/alerts.md#synodmemberslow
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberslow'
 
       - alert: SynodMemberSlow
         expr: |-
-          max by (cluster, role, id) (max_over_time({__name__=~"synod_(acceptor|proposer|learner)_event_loop_lag_seconds"}[1m])) > 0.5
+          max by (namespace, synod_cluster, role, id) (max_over_time({__name__=~"synod_(acceptor|proposer|learner)_event_loop_lag_seconds"}[1m])) > 0.5
         for: 3m
         labels:
           severity: warning
           condition: event-loop
         annotations:
-          summary: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} is blocked repeatedly'
+          summary: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is blocked repeatedly'
           description: >-
-            In each of the last minutes, {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} was blocked for up to
+            In each of the last minutes, {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} was blocked for up to
             {{ $value | humanizeDuration }}. Above half a second, proposers take one another for dead.
-          runbook: docs/run/alerts.md#synodmemberslow
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberslow'
 
       - alert: SynodMemberSlow
         expr: |-
-          (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(max_over_time(sum by (cluster) (synod_proposer_led_logs)[10m:15s]), 1) > 4
+          (sum by (namespace, synod_cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (namespace, synod_cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(max_over_time(sum by (namespace, synod_cluster) (synod_proposer_led_logs)[10m:15s]), 1) > 4
         labels:
           severity: warning
           condition: elections
         annotations:
-          summary: Leaders change too often in cluster {{ $labels.cluster }}
+          summary: Leaders change too often in cluster {{ $labels.synod_cluster }}
           description: >-
-            In the last 10 minutes, each log with a leader in cluster {{ $labels.cluster }} got a new one {{ $value | printf "%.1f" }} times
+            In the last 10 minutes, each log with a leader in cluster {{ $labels.synod_cluster }} got a new one {{ $value | printf "%.1f" }} times
             on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.
-          runbook: docs/run/alerts.md#synodmemberslow
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodmemberslow'
 
       - alert: SynodOverloaded
         expr: |-
-          max by (cluster, id) (synod_proposer_pending) / max by (cluster, id) (synod_proposer_pending_max) > 0.8
+          max by (namespace, synod_cluster, id) (synod_proposer_pending) / max by (namespace, synod_cluster, id) (synod_proposer_pending_max) > 0.8
         for: 1m
         labels:
           severity: warning
           condition: proposals
         annotations:
-          summary: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} is close to its limit of proposals
+          summary: Proposer {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is close to its limit of proposals
           description: >-
-            Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} holds {{ $value | humanizePercentage }} of proposals.in-flight.max.
+            Proposer {{ $labels.id }} of cluster {{ $labels.synod_cluster }} holds {{ $value | humanizePercentage }} of proposals.in-flight.max.
             Above the limit, it refuses proposals.
-          runbook: docs/run/alerts.md#synodoverloaded
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodoverloaded'
 
       - alert: SynodOverloaded
         expr: |-
-          sum by (cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1
+          sum by (namespace, synod_cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1
         for: 5m
         labels:
           severity: warning
           condition: accepts
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses Accepts for lack of space or time
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refuses Accepts for lack of space or time
           description: >-
-            In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused {{ $value | printf "%.1f" }} Accepts per
+            In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refused {{ $value | printf "%.1f" }} Accepts per
             second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its quota of the journal.
-          runbook: docs/run/alerts.md#synodoverloaded
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodoverloaded'
 
       - alert: SynodLearnerBehind
         expr: |-
@@ -354,11 +357,11 @@ groups:
           severity: warning
           condition: lag
         annotations:
-          summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is lagging
+          summary: Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is lagging
           description: >-
-            For minutes, learner {{ $labels.id }} of cluster {{ $labels.cluster }} has been at least {{ $value | humanize }} slots behind the
+            For minutes, learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has been at least {{ $value | humanize }} slots behind the
             votes. Reads there are delayed, and acceptors retain what it does not hold.
-          runbook: docs/run/alerts.md#synodlearnerbehind
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlearnerbehind'
 
       - alert: SynodLearnerBehind
         expr: |-
@@ -368,11 +371,11 @@ groups:
           severity: warning
           condition: stuck
         annotations:
-          summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is stuck
+          summary: Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is stuck
           description: >-
-            Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is missing slots in {{ $value | humanize }} of its logs, and has
+            Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is missing slots in {{ $value | humanize }} of its logs, and has
             applied none of them for two minutes.
-          runbook: docs/run/alerts.md#synodlearnerbehind
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlearnerbehind'
 
       - alert: SynodJournalFull
         expr: |-
@@ -382,241 +385,241 @@ groups:
           severity: warning
           condition: nearly-full
         annotations:
-          summary: The journal of acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} is nearly full
+          summary: The journal of acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is nearly full
           description: >-
-            Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of journal.bytes.max. It drops
+            Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} uses {{ $value | humanizePercentage }} of journal.bytes.max. It drops
             values that enough learner disks hold. Above the limit, it refuses new slots.
-          runbook: docs/run/alerts.md#synodjournalfull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodjournalfull'
 
       - alert: SynodJournalFull
         expr: |-
-          max by (cluster, id) (synod_acceptor_journal_has_room) == 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_journal_has_room) == 0
         for: 30s
         labels:
           severity: critical
           condition: full
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refuses new slots
           description: >-
-            The journal of acceptor {{ $labels.id }} in cluster {{ $labels.cluster }} has reached journal.bytes.max, or its disk is full. If
+            The journal of acceptor {{ $labels.id }} in cluster {{ $labels.synod_cluster }} has reached journal.bytes.max, or its disk is full. If
             this affects too many acceptors, proposals are refused with RESOURCE_EXHAUSTED.
-          runbook: docs/run/alerts.md#synodjournalfull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodjournalfull'
 
       - alert: SynodJournalFull
         expr: |-
-          max by (cluster, id) (synod_acceptor_refused_logs) > 0
+          max by (namespace, synod_cluster, id) (synod_acceptor_refused_logs) > 0
         for: 2m
         labels:
           severity: critical
           condition: log-quota
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refuses new slots of some logs
           description: >-
-            At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their quota of the journal: {{ $value | humanize }}. If
+            At acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }}, some logs have used their quota of the journal: {{ $value | humanize }}. If
             this affects too many acceptors, their proposals are refused, and writes to their stores time out.
-          runbook: docs/run/alerts.md#synodjournalfull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodjournalfull'
 
       # One log may use 45 % of a journal, so that is where writes to a single busy store stop. The alert looks a week ahead.
       - alert: SynodJournalFull
         expr: |-
-          min by (cluster) (
+          min by (namespace, synod_cluster) (
             clamp_min(0.45 * synod_acceptor_journal_bytes_max - synod_acceptor_journal_bytes, 0)
               / clamp_min(deriv(synod_acceptor_journal_bytes[15m]), 1)
           ) < 604800
           and
-          min by (cluster) (synod_acceptor_holders_missing) > 0
+          min by (namespace, synod_cluster) (synod_acceptor_holders_missing) > 0
         for: 2m
         labels:
           severity: warning
           condition: growing
         annotations:
-          summary: The journals of cluster {{ $labels.cluster }} last for {{ $value | humanizeDuration }}
+          summary: The journals of cluster {{ $labels.synod_cluster }} last for {{ $value | humanizeDuration }}
           description: >-
-            Acceptors of cluster {{ $labels.cluster }} cannot trim, because too few learners run, or none outside one zone. At the present
+            Acceptors of cluster {{ $labels.synod_cluster }} cannot trim, because too few learners run, or none outside one zone. At the present
             rate, writes to a busy log or store may stop in {{ $value | humanizeDuration }}.
-          runbook: docs/run/alerts.md#synodjournalfull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodjournalfull'
 
       # With fewer than three zones, one of them always has half of the acceptors.
       - alert: SynodZoneNeeded
         expr: |-
-          max by (cluster, zone_name) (synod_acceptor_zone_may_fail) == 0
-          and on (cluster)
-          count by (cluster) (max by (cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
+          max by (namespace, synod_cluster, zone_name) (synod_acceptor_zone_may_fail) == 0
+          and on (namespace, synod_cluster)
+          count by (namespace, synod_cluster) (max by (namespace, synod_cluster, zone_name) (synod_acceptor_zone_may_fail)) >= 3
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: Cluster {{ $labels.cluster }} would not survive the loss of zone {{ $labels.zone_name }}
+          summary: Cluster {{ $labels.synod_cluster }} would not survive the loss of zone {{ $labels.zone_name }}
           description: >-
-            For ten minutes, cluster {{ $labels.cluster }} has depended on zone {{ $labels.zone_name }} for its quorum, for its last
+            For ten minutes, cluster {{ $labels.synod_cluster }} has depended on zone {{ $labels.zone_name }} for its quorum, for its last
             proposer or learner, or for values that only learners there hold.
-          runbook: docs/run/alerts.md#synodzoneneeded
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodzoneneeded'
 
       - alert: SynodLearnerDiskNearlyFull
         expr: |-
-          max by (cluster, id) (synod_learner_disk_nearly_full) > 0
+          max by (namespace, synod_cluster, id) (synod_learner_disk_nearly_full) > 0
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.cluster }} is nearly full
+          summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} is nearly full
           description: >-
-            At learner {{ $labels.id }} of cluster {{ $labels.cluster }}, large logs wait for space, and a write to a store raises the alarm
+            At learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }}, large logs wait for space, and a write to a store raises the alarm
             NOSPACE.
-          runbook: docs/run/alerts.md#synodlearnerdisknearlyfull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlearnerdisknearlyfull'
 
       - alert: SynodStoreFull
         expr: |-
-          max by (cluster, id) (synod_learner_kv_bytes) / max by (cluster, id) (synod_learner_kv_bytes_max) > 0.8
+          max by (namespace, synod_cluster, id) (synod_learner_kv_bytes) / max by (namespace, synod_cluster, id) (synod_learner_kv_bytes_max) > 0.8
         for: 5m
         labels:
           severity: warning
           condition: nearly-full
         annotations:
-          summary: The store for clients of etcd in cluster {{ $labels.cluster }} is nearly full
+          summary: The store for clients of etcd in cluster {{ $labels.synod_cluster }} is nearly full
           description: >-
-            The keys and values at learner {{ $labels.id }} of cluster {{ $labels.cluster }} use {{ $value | humanizePercentage }} of
+            The keys and values at learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} use {{ $value | humanizePercentage }} of
             store.quota. Above the limit, the store takes no more until the alarm NOSPACE is switched off.
-          runbook: docs/run/alerts.md#synodstorefull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodstorefull'
 
       - alert: SynodStoreFull
         expr: |-
-          max by (cluster) (synod_learner_kv_full) > 0
+          max by (namespace, synod_cluster) (synod_learner_kv_full) > 0
         for: 30s
         labels:
           severity: critical
           condition: full
         annotations:
-          summary: A store of cluster {{ $labels.cluster }} takes no new data
+          summary: A store of cluster {{ $labels.synod_cluster }} takes no new data
           description: >-
-            Stores of cluster {{ $labels.cluster }} that have the alarm NOSPACE: {{ $value | humanize }}. They refuse every put until somebody
+            Stores of cluster {{ $labels.synod_cluster }} that have the alarm NOSPACE: {{ $value | humanize }}. They refuse every put until somebody
             switches it off.
-          runbook: docs/run/alerts.md#synodstorefull
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodstorefull'
 
       - alert: SynodTooManyLogs
         expr: |-
-          max by (cluster, id) (synod_acceptor_logs / synod_acceptor_logs_max) >= 0.8
+          max by (namespace, synod_cluster, id) (synod_acceptor_logs / synod_acceptor_logs_max) >= 0.8
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has nearly reached logs.max
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has nearly reached logs.max
           description: >-
-            Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes
+            Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes
             (logs.max). At the limit, it refuses new ones.
-          runbook: docs/run/alerts.md#synodtoomanylogs
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodtoomanylogs'
 
       - alert: SynodLogStopped
         expr: |-
-          max by (cluster, role, id) (synod_learner_stopped_logs or synod_proposer_stopped_logs) > 0
+          max by (namespace, synod_cluster, role, id) (synod_learner_stopped_logs or synod_proposer_stopped_logs) > 0
         labels:
           severity: critical
           condition: stopped
         annotations:
-          summary: Logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}
+          summary: Logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }}
           description: >-
-            {{ $value | humanize }} logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}. Other logs are
+            {{ $value | humanize }} logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }}. Other logs are
             not affected. synodctl status shows the causes and remedies.
-          runbook: docs/run/alerts.md#synodlogstopped
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlogstopped'
 
       - alert: SynodLogStopped
         expr: |-
-          sum by (cluster, id) (increase(synod_acceptor_rejects_total{reason="conflict"}[10m])) > 0
+          sum by (namespace, synod_cluster, id) (increase(synod_acceptor_rejects_total{reason="conflict"}[10m])) > 0
         labels:
           severity: critical
           condition: vote-conflict
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} received two values at one classic ballot
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} received two values at one classic ballot
           description: >-
-            Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes)
+            Acceptor {{ $labels.id }} of cluster {{ $labels.synod_cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes)
             because it had voted for another value at the same ballot. A correct proposer never sends two (R2).
-          runbook: docs/run/alerts.md#synodlogstopped
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodlogstopped'
 
       - alert: SynodDigestMismatch
         expr: |-
-          max by (cluster, id) (synod_learner_digest_mismatches) > 0
+          max by (namespace, synod_cluster, id) (synod_learner_digest_mismatches) > 0
         labels:
           severity: critical
         annotations:
-          summary: The state of learner {{ $labels.id }} of cluster {{ $labels.cluster }} differs from another learner's
+          summary: The state of learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} differs from another learner's
           description: >-
-            Learner {{ $labels.id }} of cluster {{ $labels.cluster }} found digests that differ from another learner's at the same slot
+            Learner {{ $labels.id }} of cluster {{ $labels.synod_cluster }} found digests that differ from another learner's at the same slot
             ({{ $value | humanize }} since its start; R11).
-          runbook: docs/run/alerts.md#synoddigestmismatch
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synoddigestmismatch'
 
       # Without TLS, the metric is 0. Once a certificate has expired, Prometheus can no longer connect to its member; so these alerts look at
       # the last day, or they would end just when connections fail.
       - alert: SynodCertificateExpires
         expr: |-
-          max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
+          max by (namespace, synod_cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
           and
-          max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 1209600
+          max by (namespace, synod_cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 1209600
         labels:
           severity: warning
           condition: soon
         annotations:
-          summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within 14 days
+          summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} expires within 14 days
           description: >-
-            {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until
+            {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} uses a certificate that is valid until
             {{ $value | humanizeTimestamp }}. It should have been renewed by now.
-          runbook: docs/run/alerts.md#synodcertificateexpires
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodcertificateexpires'
 
       - alert: SynodCertificateExpires
         expr: |-
-          max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
+          max by (namespace, synod_cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
           and
-          max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 86400
+          max by (namespace, synod_cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 86400
         labels:
           severity: critical
           condition: today
         annotations:
-          summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within a day, or has expired
+          summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} expires within a day, or has expired
           description: >-
-            {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until
+            {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }} uses a certificate that is valid until
             {{ $value | humanizeTimestamp }}. After that, it gets no new connections to other members, clients or Prometheus.
-          runbook: docs/run/alerts.md#synodcertificateexpires
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodcertificateexpires'
 
       # The timestamp is 0 after a learner's restart, and no metric is there during it. So this looks at the last five minutes.
       - alert: SynodBackupOld
         expr: |-
-          time() - max by (cluster) (max_over_time(synod_learner_backup_timestamp_seconds[5m])) > 300
+          time() - max by (namespace, synod_cluster) (max_over_time(synod_learner_backup_timestamp_seconds[5m])) > 300
           and
-          max by (cluster) (max_over_time(synod_learner_backup_expected[5m])) == 1
+          max by (namespace, synod_cluster) (max_over_time(synod_learner_backup_expected[5m])) == 1
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: The backup of cluster {{ $labels.cluster }} is old
+          summary: The backup of cluster {{ $labels.synod_cluster }} is old
           description: >-
-            Cluster {{ $labels.cluster }} is meant to have a backup, and none has reported a point to restore from the last five
+            Cluster {{ $labels.synod_cluster }} is meant to have a backup, and none has reported a point to restore from the last five
             minutes. What was written since then is in no backup.
-          runbook: docs/run/alerts.md#synodbackupold
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodbackupold'
 
       # The learner with the newest report counts. A backup that also has no recent point is left to the alert above.
       - alert: SynodBackupFailing
         expr: |-
-          max by (cluster) (synod_learner_backup_failing and topk by (cluster) (1, synod_learner_backup_timestamp_seconds)) == 1
+          max by (namespace, synod_cluster) (synod_learner_backup_failing and topk by (namespace, synod_cluster) (1, synod_learner_backup_timestamp_seconds)) == 1
           and
-          time() - max by (cluster) (synod_learner_backup_timestamp_seconds) <= 300
+          time() - max by (namespace, synod_cluster) (synod_learner_backup_timestamp_seconds) <= 300
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: The backup of cluster {{ $labels.cluster }} fails
+          summary: The backup of cluster {{ $labels.synod_cluster }} fails
           description: >-
-            For five minutes, synod backup has reported a failure for cluster {{ $labels.cluster }}, such as a snapshot for which
+            For five minutes, synod backup has reported a failure for cluster {{ $labels.synod_cluster }}, such as a snapshot for which
             its disk has no room. synodctl status shows the cause.
-          runbook: docs/run/alerts.md#synodbackupfailing
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodbackupfailing'
 
       - alert: SynodFaultsOnPurpose
         expr: |-
-          max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0
+          max by (namespace, synod_cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Faults are injected into {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}
+          summary: Faults are injected into {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.synod_cluster }}
           description: >-
             For five minutes, faults (synodctl fault) have been active at {{ $labels.role }} {{ $labels.id }} of cluster
-            {{ $labels.cluster }}, now {{ $value | humanize }}. If others depend on the cluster, disable fault injection.
-          runbook: docs/run/alerts.md#synodfaultsonpurpose
+            {{ $labels.synod_cluster }}, now {{ $value | humanize }}. If others depend on the cluster, disable fault injection.
+          runbook_url: '{{ or $externalLabels.synod_runbooks "docs/run/alerts.md" }}#synodfaultsonpurpose'
