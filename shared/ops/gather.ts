@@ -4,6 +4,7 @@ import { ClientError } from '../client/index.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
+import { isStoreLog, STORE_LOG_PREFIX } from '../machine/stores.ts';
 import type { Connection } from '../rpc/connection.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
@@ -25,6 +26,8 @@ export interface Wanted {
   readonly log?: string;
   readonly all: boolean;
   readonly logsMax: number;
+  /** Also up to `logsMax` logs of stores, if the list is cut off before them. It needs `all`. */
+  readonly stores?: boolean;
 }
 
 /** For questions that a command can do without. */
@@ -158,31 +161,38 @@ async function askMember(connection: Connection, place: Place, wanted: Wanted, t
       const status = await connection.unary(AcceptorServiceService.status, { header }, call);
       // Until it may speak, it says why, and nothing about logs.
       const logs = status.speaks
-        ? await pages(wanted, (after) => connection.unary(AcceptorServiceService.logs, page(after), call))
+        ? await listLogs(wanted, (after) => connection.unary(AcceptorServiceService.logs, page(after), call))
         : [];
       return { role: 'acceptor', status, logs };
     }
     case 'proposer': {
       const status = await connection.unary(ProposerServiceService.status, { header }, call);
-      const logs = await pages(wanted, (after) =>
+      const logs = await listLogs(wanted, (after) =>
         connection.unary(ProposerServiceService.logs, { ...page(after), led: false }, call),
       );
       return { role: 'proposer', status, logs };
     }
     case 'learner': {
       const status = await connection.unary(LearnerServiceService.status, { header }, call);
-      const logs = await pages(wanted, (after) => connection.unary(LearnerServiceService.logs, page(after), call));
+      const logs = await listLogs(wanted, (after) => connection.unary(LearnerServiceService.logs, page(after), call));
       return { role: 'learner', status, logs };
     }
   }
 }
 
-async function pages<L extends { readonly log: string }>(
-  wanted: Wanted,
-  ask: (after: string) => Promise<{ readonly logs: readonly L[]; readonly more: boolean }>,
-): Promise<L[]> {
+type AskPage<L> = (after: string) => Promise<{ readonly logs: readonly L[]; readonly more: boolean }>;
+
+async function listLogs<L extends { readonly log: string }>(wanted: Wanted, ask: AskPage<L>): Promise<L[]> {
+  const first = await pages(wanted, ask, '');
+  const last = first[wanted.logsMax - 1]?.log;
+  if (wanted.stores !== true || last === undefined) return first;
+  const further = await pages(wanted, ask, last > STORE_LOG_PREFIX ? last : STORE_LOG_PREFIX);
+  return [...first, ...further.filter(({ log }) => isStoreLog(log))];
+}
+
+async function pages<L extends { readonly log: string }>(wanted: Wanted, ask: AskPage<L>, from: string): Promise<L[]> {
   const found: L[] = [];
-  for (let after = ''; found.length < wanted.logsMax;) {
+  for (let after = from; found.length < wanted.logsMax;) {
     const { logs, more } = await ask(after).catch((error: unknown) => {
       // A member in another language may tell its status and nothing more.
       if (isUnimplemented(error)) return { logs: [], more: false };

@@ -137,7 +137,8 @@ export async function barriersOf(page: Playwright.Page): Promise<string[]> {
 }
 
 /** Those that are names, units, commands or paths in Chinese, too. */
-const NO_WORDS = /synodctl[ a-z-]*|npm start|Synod|Paxos|English|JSON|CRLF|[KMGT]iB|--[\w-]+|[\w-]+(?:[./][\w#-]+)+/g;
+const NO_WORDS =
+  /synodctl[ a-z-]*|npm start|Synod|Paxos|etcd|English|JSON|CRLF|[KMGT]iB|--[\w-]+|[\w-]+(?:[./][\w#-]+)+/g;
 
 /** Turns the page to Chinese and back. Returns the English words that it showed, outside of code and of what users have named. */
 export async function englishIn(page: Playwright.Page): Promise<string[]> {

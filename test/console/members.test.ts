@@ -9,9 +9,11 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { RunningConsole } from '../../services/console/server/console.ts';
+import { LOGS_MAX } from '../../services/console/server/overview/asker.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
+import { storeLog } from '../../shared/kv/log.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
 import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
 import { ask } from '../../shared/ops/reach.ts';
@@ -34,7 +36,8 @@ beforeAll(async () => {
   env = { SYNOD_ENDPOINTS: endpoints, ...tlsVariables(tls) };
   served = await testConsole(env);
   acceptors = new Acceptors({ addresses: cluster.addresses('acceptor'), tls, timeoutMs: HANGS_MS });
-  client = connect({ proposers: cluster.addresses('proposer'), tls, timeoutMs: HANGS_MS });
+  const stores = [harness.member('learner', 1).etcd ?? ''];
+  client = connect({ proposers: cluster.addresses('proposer'), stores, tls, timeoutMs: HANGS_MS });
 });
 
 afterAll(async () => {
@@ -53,17 +56,36 @@ async function current(): Promise<Configuration> {
 }
 
 /** As the proposers themselves say. */
-function leaderOfOrders(): Promise<number> {
+function leaderOf(log: string, write: () => Promise<unknown>): Promise<number> {
   const { cluster } = harness;
-  const request = { header: clientHeader(), log: 'orders', after: '', limit: 1, all: false, led: true };
-  return eventually('one proposer leads orders', async () => {
-    await client.propose('orders', 'one more');
+  const request = { header: clientHeader(), log, after: '', limit: 1, all: false, led: true };
+  return eventually(`one proposer leads ${log}`, async () => {
+    await write();
     const asked = cluster
       .addresses('proposer')
       .map((at) => ask(cluster, 'proposer', at, Proposer.logs, request, HANGS_MS));
     const ids = (await Promise.all(asked)).flatMap(({ logs }, at) => (logs.length === 0 ? [] : [at + 1]));
     return ids.length === 1 && ids[0];
   });
+}
+
+function leaderOfOrders(): Promise<number> {
+  return leaderOf('orders', () => client.propose('orders', 'one more'));
+}
+
+/** Pauses the processes of these members while `look` runs. */
+async function whilePaused(
+  role: 'acceptor' | 'learner',
+  ids: readonly number[],
+  look: () => Promise<void>,
+): Promise<void> {
+  for (const id of ids) harness.cluster.kill(role, id, 'SIGSTOP');
+  try {
+    await look();
+  } finally {
+    for (const id of ids) harness.cluster.kill(role, id, 'SIGCONT');
+  }
+  await harness.cluster.ready();
 }
 
 interface Answer {
@@ -112,8 +134,8 @@ test('a what-if shows only its own answer, and its link reproduces it', async ()
     viewport: { width: 2560, height: 900 },
   });
   await page.getByRole('checkbox', { name: 'acceptor 1' }).click();
-  await page.getByText('What if: The acceptors can decide, but cannot spare acceptor 2 or 3.').waitFor();
-  await page.getByText('The acceptors can decide, and survive the loss of any one of them.').waitFor();
+  await page.getByText('What if: The acceptors have a quorum, but cannot spare acceptor 2 or 3.').waitFor();
+  await page.getByText('The acceptors have a quorum, and survive the loss of any one of them.').waitFor();
   expect(await barriersOf(page)).toEqual([]);
   await page.route('**/api/members.whatIf', (route) => route.abort());
   await page.getByRole('checkbox', { name: 'acceptor 3' }).click();
@@ -213,7 +235,7 @@ test('an acceptor that has lost its disk is shown, and replaced with the progres
   const old = before.members[2]!.disk;
   await harness.end('acceptor', 3);
   await page.locator('.members-problems').getByText('acceptor 3 does not answer').waitFor();
-  await page.getByText('The acceptors can decide, but cannot spare acceptor 1 or 2.').waitFor();
+  await page.getByText('The acceptors have a quorum, but cannot spare acceptor 1 or 2.').waitFor();
   rmSync(harness.member('acceptor', 3).data!, { recursive: true });
   await harness.cluster.restart('acceptor', 3);
   await page.locator('tr', { hasText: /^acceptor 3\s*lost its disk/ }).waitFor();
@@ -243,6 +265,31 @@ test('an acceptor that has lost its disk is shown, and replaced with the progres
   await page.close();
 });
 
+test('two acceptors that are paused after that change are a lost quorum, and no change under way', async () => {
+  const { page } = await openTab(browser, `${served.url}#/members`);
+  await page.getByText('The change is done').waitFor();
+  await whilePaused('acceptor', [2, 3], async () => {
+    await page.getByRole('status').getByText('Clients cannot read or write: no quorum').waitFor();
+    await page.getByText('The acceptors that answer have finished this change.').waitFor();
+    expect(await page.locator('main').innerText()).not.toMatch(/under way|are complete|not yet/);
+  });
+  await page.close();
+});
+
+test('with all learners paused, the banner says first what clients cannot do, and only they are blamed', async () => {
+  await client.store.put('lamp', 'on');
+  const { page } = await openTab(browser, `${served.url}#/overview`);
+  await page.getByRole('heading', { name: /^Clients can read and write/ }).waitFor();
+  await whilePaused('learner', [1, 2], async () => {
+    await page.getByRole('heading', { name: /^Clients cannot read.*: no learner$/ }).waitFor();
+    await page.locator('.ov-logs tr', { hasText: /store default.*no learner/ }).waitFor();
+    await page.locator('[data-member="proposer-1"]', { hasText: 'waiting' }).waitFor();
+    await page.getByText('Only learners know the state of the backup').waitFor();
+    expect(await page.locator('.ov-trouble-list').innerText()).not.toMatch(/is not ready|no leader|trimmed/);
+  });
+  await page.close();
+});
+
 test('an unsafe system gets no preview, and a change is refused if another came after its preview', async () => {
   const { page } = await openTab(browser, `${served.url}#/members?act=quorum&quorum=sizes:1,1`);
   const dialog = page.locator('dialog');
@@ -258,5 +305,30 @@ test('an unsafe system gets no preview, and a change is refused if another came 
   await dialog.getByText(/Preview (the change|it) again.*Nothing was changed/).waitFor();
   const after = await change(page, 'Set', /The quorum system sizes:2,3,3 becomes sizes:3,1,2/, between);
   expect([after.number, after.quorum]).toEqual([between.number + 1, 'sizes:3,1,2']);
+  await page.close();
+});
+
+test('stores come first and by name, however many logs there are, and their leader can be moved', async () => {
+  // These are more logs than the console lists, and their names sort before that of a store's log.
+  for (let at = 0; at <= LOGS_MAX; at++) await client.propose(`log-${at}`, 'first');
+  const log = storeLog(1);
+  const leaderOfStore = (): Promise<number> => leaderOf(log, () => client.store.put('lamp', 'off'));
+  await leaderOfStore();
+  const { page, troubles } = await openTab(browser, `${served.url}#/overview`);
+  await page.locator('.ov-logs').getByText('log-10', { exact: true }).waitFor();
+  await page.locator('.ov-logs tbody tr:first-child', { hasText: /^store default\s*proposer/ }).waitFor();
+  await page.goto(`${served.url}#/members`);
+  const dialog = page.locator('dialog');
+  await eventually('the leader has moved', async () => {
+    const to = 3 - (await leaderOfStore());
+    if (!(await dialog.isVisible()))
+      await page.locator('.members-leader').first().getByLabel('Move the leader of default').click();
+    await dialog.getByText('Move the leader of store default').waitFor();
+    await dialog.getByRole('combobox').selectOption(String(to));
+    if (!(await previews(page, /takes the log over/)) || !(await press(page, 'Move'))) return false;
+    await dialog.waitFor({ state: 'detached' });
+    return (await leaderOfStore()) === to;
+  });
+  expect(troubles).toEqual([]);
   await page.close();
 });

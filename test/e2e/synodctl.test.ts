@@ -114,7 +114,7 @@ describe('every command, as JSON', () => {
       harness.cluster.members.map(({ role, id }) => `${role} ${id} ready`),
     );
     for (const [command, first] of [
-      ['status', /^OK: values can be chosen/],
+      ['status', /^OK: clients can read and write/],
       ['logs', /^\d+ logs: \d+ with a leader, none stopped\n/],
     ] as const) {
       const { out } = await ctl(command, '--all');
@@ -224,7 +224,9 @@ describe('bad input', () => {
     const said = await ctl('status', '--json');
     expect(said.code).toBe(1);
     const status = JSON.parse(said.out) as { summary: string; members: { role: string; id: number; state: string }[] };
-    expect(status.summary).toMatch(/^NO QUORUM: 1 of 3 acceptors can vote, and it takes 2; /);
+    expect(status.summary).toMatch(
+      /^NO QUORUM: clients cannot read or write, because 1 of 3 acceptors can vote, and it takes 2; /,
+    );
     const { members } = status;
     expect(members.filter(({ state }) => state === 'down').map(({ role, id }) => `${role} ${id}`)).toEqual([
       'acceptor 2',

@@ -6,7 +6,7 @@ import type { Configuration } from '../../../shared/membership/configuration.ts'
 import type { Process, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
 import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
-import { progressOf } from '../../../shared/ops/configuration/progress.ts';
+import { isUnderWay, progressOf } from '../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress } from '../../../shared/ops/configuration/progress.ts';
 import { membersText } from '../../../shared/ops/configuration/words.ts';
 import { OK, parseNumber } from '../context.ts';
@@ -290,7 +290,7 @@ interface ConfigurationRow {
   readonly number: number;
   readonly change: string;
   readonly acceptors: readonly number[];
-  /** No disk of an earlier configuration is needed any more. Null, like `members`: no acceptor has told. */
+  /** No disk of an earlier configuration is needed any more. Null if too few acceptors answer to tell. */
   readonly done: boolean | null;
   readonly members: readonly MemberProgress[] | null;
 }
@@ -312,7 +312,8 @@ async function configurationRow(
   const { number } = later;
   const change = changeText(view?.history ?? [], later);
   const progress = view?.present.number === number ? progressOf(view) : undefined;
-  const done = progress === undefined ? null : progress.stage === 'done';
+  const isUnfinished = progress !== undefined && view !== undefined && isUnderWay(view);
+  const done = progress?.stage === 'done' ? true : isUnfinished ? false : null;
   return { number, change, acceptors: idsOf(later), done, members: progress?.members ?? null };
 }
 

@@ -111,7 +111,8 @@ export interface PastConfiguration {
 
 /** How far the last change has come. */
 export interface ChangeProgress {
-  readonly stage: 'agreed' | 'closed' | 'done';
+  /** `unknown`: all acceptors that answer have finished it, but they are too few to tell. */
+  readonly stage: 'agreed' | 'closed' | 'done' | 'unknown';
   readonly verdict: Told;
   readonly members: readonly {
     readonly id: number;
@@ -138,8 +139,13 @@ export interface Members {
   readonly progress: ChangeProgress | undefined;
   readonly members: readonly MemberRow[];
   readonly hasTls: boolean;
-  /** By name; Synod's own logs last. */
-  readonly leaders: Some<{ readonly log: string; readonly leader: number; readonly canMove: boolean }>;
+  /** All stores, then the first logs by name, and Synod's own logs last. */
+  readonly leaders: Some<{
+    readonly log: string;
+    readonly store: string | undefined;
+    readonly leader: number;
+    readonly canMove: boolean;
+  }>;
   /** If the cluster has more logs: leaders and lag are known for so many, the first by name. */
   readonly logsMax: number | undefined;
 }

@@ -1,4 +1,4 @@
-/** The overview: whether the cluster can decide, and which member has a problem. Times named `…AtMs` or `sinceMs` are milliseconds since 1970. */
+/** The overview: whether clients can read and write, and which member has a problem. Times named `…AtMs` or `sinceMs` are milliseconds since 1970. */
 import type { Feed, Health, Role, Text } from './protocol.ts';
 
 export interface Who {
@@ -78,6 +78,8 @@ export interface Hearing {
 
 export interface LogLine {
   readonly log: string;
+  /** The name of the store whose log it is. */
+  readonly store?: string | undefined;
   readonly health: Health;
   /** The id of a proposer. */
   readonly leader: number | null;
@@ -92,6 +94,7 @@ export interface Wait extends Since {
   readonly key: string;
   readonly member: Who;
   readonly log?: string;
+  readonly store?: string | undefined;
   readonly what: Text;
   readonly forWhat: Text;
   readonly quote?: string;
@@ -144,6 +147,8 @@ export interface Overview {
   readonly waits: Some<Wait>;
   /** Those with a problem come first. A recording has none. */
   readonly stores?: Some<StoreLine>;
+  /** Only learners know of stores and of the backup. A recording does not say. */
+  readonly hasLearner?: boolean;
   /** Undefined: no learner that answers knows of one. */
   readonly backup?: Backup | undefined;
   /** Of a recording: its first and its last event. */

@@ -53,6 +53,17 @@ export function progressOf(view: View, chosen: Configuration = view.present): Pr
   return { stage: complete !== 0 || previous === undefined || isClosed(view, previous) ? 'closed' : 'agreed', members };
 }
 
+/**
+ * Whether a member is known not to have finished the last change. One that does not answer may have finished long ago, so
+ * a stage below `done` does not show that by itself.
+ */
+export function isUnderWay(view: View): boolean {
+  return view.present.members.some((member) => {
+    const standing = standingOf(view, member);
+    return standing !== undefined && (standing.number !== view.present.number || !standing.isComplete);
+  });
+}
+
 /** Whether members are still copying without whom no successor can be chosen. */
 export function isSettling(view: View): boolean {
   const { members } = progressOf(view);

@@ -4,22 +4,16 @@ import { toleratedLosses } from '../../paxos/quorum/losses.ts';
 import type { BackupReport } from '../../wire/gen/synod/v1/learner.ts';
 import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
 import type { RoleName } from '../endpoints.ts';
-import {
-  answering,
-  failsCheck,
-  heardBy,
-  isSame,
-  isUnreachable,
-  ofRole,
-  processOf,
-  statedProtocol,
-  whoOf,
-} from '../member.ts';
+import { answering, heardBy, isSame, isUnreachable, ofRole, processOf, statedProtocol, whoOf } from '../member.ts';
 import type { Member, Who } from '../member.ts';
+import { nameStoreLogs } from '../store/rows.ts';
+import { judgeAccess } from './access.ts';
+import type { Access } from './access.ts';
 import { backupOf, backupProblems } from './backup.ts';
+import { selectCauses } from './causes.ts';
 import { findHolding, limitByLearners, survivedLosses } from './durability.ts';
 import type { Holding } from './durability.ts';
-import { finding, POLICIES } from './findings.ts';
+import { finding, isQuorumLost } from './findings.ts';
 import type { Finding, Problem, Verdict } from './findings.ts';
 import {
   areLearnersPartitioned,
@@ -48,6 +42,7 @@ export interface Snapshot {
 }
 
 export interface Diagnosis {
+  readonly access: Access;
   /** False while any log or store cannot be written. Null if the members that answer do not tell. */
   readonly canDecide: boolean | null;
   /** How many more machines may be lost, whichever they are. Null without a quorum, or if that is not known. */
@@ -59,18 +54,18 @@ export interface Diagnosis {
   readonly zones: readonly ZoneStatus[];
   readonly downZones: readonly string[];
   readonly verdict: Finding<Verdict>;
-  /** Causes come before their effects. */
+  /** Causes come before their effects. What only follows from the verdict is left out. */
   readonly findings: readonly Finding[];
   /** The process that stands for each role and id: the one that findings are about. */
   readonly members: readonly Member[];
   readonly voters: Voters;
   readonly hearings: readonly Hearing[];
   readonly logs: readonly LogHealth[];
+  /** The name of each store, by its log. */
+  readonly storeNames: ReadonlyMap<string, string>;
   /** Undefined: no learner that answers has a report of one. */
   readonly backup: BackupReport | undefined;
 }
-
-const ORDER = Object.keys(POLICIES);
 
 export function diagnose({ members: all, notFound = new Map(), logsMax = Infinity, past }: Snapshot): Diagnosis {
   const voters = new Voters(all);
@@ -81,7 +76,8 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   const away = members.filter(
     ({ said }) => typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks),
   );
-  const { logs, findings: ofLogs } = examineLogs(members, voters, logsMax, past);
+  const { logs, findings: ofLogs } = examineLogs(members, voters, reason, logsMax, past);
+  const storeNames = nameStoreLogs(members, past?.storeNames);
   const backup = backupOf(members);
   const holding = findHolding(members);
   const list = findList(members);
@@ -90,6 +86,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   // A member that is away has a finding of its own, which says more.
   const needed = away.length === 0 ? listNeededZones(zones) : [];
   const found = [
+    ...injectedFaults(members),
     ...duplicates(listed),
     ...members.flatMap((member) => memberFindings(member, voters, hearings)),
     ...unheardAcceptors(members, voters),
@@ -99,24 +96,25 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ...needed.map((zone) => finding({ code: 'zone-needed', zone })),
     ...[...clusterProblems(listed, voters, holding), ...backupProblems(members)].map((problem) => finding(problem)),
   ];
-  const findings = found
-    .map((each): Finding => (isEffect(each, found, members, voters) ? { ...each, severity: 'info' } : each))
-    .sort((a, b) => ORDER.indexOf(a.reason.code) - ORDER.indexOf(b.reason.code));
+  const findings = selectCauses(found, reason, members, voters).map((each) => ({ ...each, storeNames }));
   const severity = reason.code === 'ok' ? 'info' : canDecide === false ? 'error' : 'warning';
-  const survives = survivedLosses(voters, holding);
+  // Acceptors that are cut off still run, and would otherwise count as a reserve.
+  const survives = isQuorumLost(reason) ? null : survivedLosses(voters, holding);
   return {
+    access: judgeAccess(canDecide, reason, members, voters),
     canDecide,
     survives,
     holding,
     list,
     zones,
     downZones,
-    verdict: { reason, severity },
+    verdict: { reason, severity, storeNames },
     findings,
     members,
     voters,
     hearings,
     logs,
+    storeNames,
     backup,
   };
 }
@@ -138,6 +136,13 @@ function memberFindings(member: Member, voters: Voters, hearings: readonly Heari
   return [...problemsOf(member, voters)].map((problem) =>
     finding(problem, who, problem.code === 'unreachable' ? unheardMs : undefined),
   );
+}
+
+function injectedFaults(members: readonly Member[]): Finding[] {
+  const faulty = members.filter(
+    ({ said }) => typeof said !== 'string' && (said.status.process?.faults ?? []).length > 0,
+  );
+  return faulty.length === 0 ? [] : [finding({ code: 'faults-injected', members: faulty.map(whoOf) })];
 }
 
 /** Where no acceptor was asked, the other members still tell which are away. */
@@ -181,7 +186,8 @@ function* clusterProblems(
     if (logs.length > 0 && areLearnersAsked) yield { code: 'log-unavailable', logs };
     const needed = Math.max(0, ...answering('acceptor', members).map(({ said }) => said.status.journal?.holders ?? 0));
     const losses = voters.quorum === undefined ? 0 : toleratedLosses(voters.quorum);
-    if (lacksHolders(members, voters)) yield { code: 'few-holders', needed };
+    const running = new Set(answering('learner', members).map(({ id }) => id)).size;
+    if (lacksHolders(members, voters)) yield { code: 'few-holders', needed, running };
     else if (holding !== undefined && limitByLearners(losses, holding) < losses)
       yield { code: 'few-copies', losses, ...holding };
   }
@@ -202,23 +208,4 @@ function lacksHolders(members: readonly Member[], voters: Voters): boolean {
       : [];
   });
   return voters.quorum !== undefined && !voters.canChoose(without(voters.ids, lacking));
-}
-
-/** Whether a member is not ready only because of another problem of its own, or because it waits for other members. */
-function isEffect(
-  { reason, member }: Finding,
-  all: readonly Finding[],
-  members: readonly Member[],
-  voters: Voters,
-): boolean {
-  if (reason.code !== 'not-ready' || member === undefined) return false;
-  if (members.some(({ isPending }) => isPending)) return true;
-  const problems = all.filter(({ severity }) => severity !== 'info');
-  const causes = problems.filter((each) => each.reason.code !== 'not-ready');
-  if (causes.some((each) => isSame(each.member, member))) return true;
-  const lacksAcceptors = answering(member.role, members).some(
-    ({ id, said }) => id === member.id && failsCheck(said, 'acceptors'),
-  );
-  const isExplained = causes.length > 0 || problems.some((each) => each.member?.role === 'acceptor');
-  return lacksAcceptors && isExplained && !voters.canChoose(voters.voting);
 }

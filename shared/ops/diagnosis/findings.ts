@@ -23,7 +23,8 @@ export type Verdict =
   | { readonly code: 'dns-unreachable'; readonly role: RoleName; readonly error: string }
   | { readonly code: 'clusters-differ'; readonly clusters: readonly (readonly [id: string, at: readonly string[]])[] }
   | { readonly code: 'quorums-differ' }
-  | ({ readonly code: 'no-quorum' } & Votes)
+  /** `isPartition`: enough acceptors run, but no proposer reaches them. */
+  | ({ readonly code: 'no-quorum'; readonly isPartition: boolean } & Votes)
   | ({ readonly code: 'no-room' } & Votes)
   | { readonly code: 'no-votes' }
   | { readonly code: 'no-leaders' }
@@ -60,8 +61,13 @@ export function isPartialOutage({ code }: Verdict): boolean {
   return PARTIAL_OUTAGES.has(code);
 }
 
+export function isQuorumLost({ code }: Verdict): boolean {
+  return STATUS_WORDS[code] === 'NO QUORUM';
+}
+
 /** `why` is what a member said itself. It is shown, and never read. */
 export type Problem =
+  | { readonly code: 'faults-injected'; readonly members: readonly Who[] }
   | { readonly code: 'duplicate-id'; readonly addresses: readonly string[] }
   | { readonly code: 'unreachable'; readonly why: string }
   | { readonly code: 'access-denied'; readonly why: string }
@@ -95,7 +101,7 @@ export type Problem =
   | { readonly code: 'lacks-quorum'; readonly phase: 1 | 2 }
   | { readonly code: 'proposers-partitioned' }
   | { readonly code: 'learners-partitioned' }
-  | { readonly code: 'few-holders'; readonly needed: number }
+  | { readonly code: 'few-holders'; readonly needed: number; readonly running: number }
   /** The acceptors survive `losses`, but trimmed values are on only `copies` of the `learners`. */
   | { readonly code: 'few-copies'; readonly losses: number; readonly copies: number; readonly learners: number }
   | { readonly code: 'zone-needed'; readonly zone: ZoneStatus }
@@ -123,6 +129,8 @@ export interface Finding<R extends Reason = Problem> {
   readonly member?: Who | undefined;
   /** How long it has lasted, if a member knows. */
   readonly forMs?: number | undefined;
+  /** The name of each store by its log, for a reason that names logs. */
+  readonly storeNames?: ReadonlyMap<string, string> | undefined;
 }
 
 /** A learner lags if it lacks what was chosen this long ago. */
@@ -140,6 +148,7 @@ const { tickMs } = DEFAULT_TIMING;
 
 /** Causes come before their effects. */
 export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
+  'faults-injected': { severity: 'warning', isInSummary: true },
   'duplicate-id': { severity: 'error' },
   'protocols-differ': { severity: 'error', isInSummary: true },
   unreachable: { severity: 'error', isInSummary: true },

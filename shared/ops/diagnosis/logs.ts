@@ -1,13 +1,15 @@
 /** Who leads each log, whether it goes on, and which learners lag. */
 import { isProbeLog } from '../../base/limits.ts';
+import { isStoreLog } from '../../machine/stores.ts';
+import { groupOf, owns } from '../../membership/groups.ts';
 import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
 import type { ProposerLog } from '../../wire/gen/synod/v1/proposer.ts';
 import { chosenOf, logRows } from '../log-rows.ts';
 import type { LogRow } from '../log-rows.ts';
 import { answering, isUnreachable, ofRole } from '../member.ts';
 import type { Member } from '../member.ts';
-import { finding, LAG_MS } from './findings.ts';
-import type { Finding } from './findings.ts';
+import { finding, isQuorumLost, LAG_MS } from './findings.ts';
+import type { Finding, Verdict } from './findings.ts';
 import type { Voters } from './voters.ts';
 
 export type LogState =
@@ -39,6 +41,8 @@ export interface Past {
   readonly leaders: ReadonlyMap<string, number>;
   /** As of `LAG_MS` ago. */
   readonly chosen: ReadonlyMap<string, number>;
+  /** Only learners know the names of stores, so these stand in while none answers. */
+  readonly storeNames?: ReadonlyMap<string, string> | undefined;
 }
 
 /** What a proposer says of a log. */
@@ -50,10 +54,11 @@ interface Vacancy {
   readonly id: number;
 }
 
-/** `logsMax`: beyond so many logs, a member's list may have ended. */
+/** `logsMax`: a member's list may be cut off after this many logs, except for those of stores. */
 export function examineLogs(
   members: readonly Member[],
   voters: Voters,
+  verdict: Verdict,
   logsMax: number,
   past: Past | undefined,
 ): { logs: LogHealth[]; findings: Finding[] } {
@@ -61,7 +66,7 @@ export function examineLogs(
   for (const { id, said } of voters.proposers)
     for (const claim of said.logs) claims.getOrInsert(claim.log, []).push({ ...claim, id });
   const vacancies = new Map<number, Vacancy & { readonly logs: string[] }>();
-  const rows = logRows(members).slice(0, logsMax);
+  const rows = logRows(members).filter(({ log }, at) => at < logsMax || isStoreLog(log));
   const logs = rows
     .filter(({ log }) => !isProbeLog(log))
     .map((row): LogHealth => {
@@ -70,7 +75,10 @@ export function examineLogs(
       if (vacancy !== undefined)
         vacancies.set(vacancy.id, { ...vacancy, logs: [...(vacancies.get(vacancy.id)?.logs ?? []), row.log] });
       const health = { row, ...lead, chosen: chosenOf(row) };
-      return { ...health, state: obstacleOf(health, own, members, voters) ?? lead.state };
+      return {
+        ...health,
+        state: explainByVerdict(health, verdict) ?? obstacleOf(health, own, members, voters) ?? lead.state,
+      };
     });
   const leaderless = [...vacancies.values()].map(({ id, ...reason }) => finding(reason, { role: 'proposer', id }));
   return { logs, findings: [...leaderless, ...(past === undefined ? [] : lagFindings(logs, members, past))] };
@@ -97,6 +105,14 @@ function leadOf(
   return { state: row.state === 'fast-open' ? 'fast-open' : 'idle', leader: null };
 }
 
+/** In an outage of the whole cluster, a log without a leader is not idle: it could not get one. */
+function explainByVerdict({ row, state, leader }: LogHealth, verdict: Verdict): LogState | undefined {
+  if (isQuorumLost(verdict)) return 'no-quorum';
+  // A store is written only through learners, whatever its leader has.
+  if (verdict.code === 'no-learner' && (leader === null || isStoreLog(row.log))) return 'no-session-table';
+  return verdict.code === 'no-proposer' && state !== 'led' ? 'no-leader' : undefined;
+}
+
 /** Why a log does not go on, whatever its leader says. */
 function obstacleOf(
   { row, state, leader: id, chosen }: LogHealth,
@@ -115,8 +131,9 @@ function obstacleOf(
 }
 
 function lagFindings(logs: readonly LogHealth[], members: readonly Member[], past: Past): Finding[] {
-  return answering('learner', members).flatMap(({ id }) => {
+  return answering('learner', members).flatMap(({ id, said: { status } }) => {
     const late = logs
+      .filter(({ row }) => owns(status.members, groupOf(status), row.log))
       // A log that no learner has may have ended.
       .filter(({ row }) => (row.applied[id] ?? Infinity) < (past.chosen.get(row.log) ?? 0))
       .map(({ row, chosen }) => ({ log: row.log, slots: chosen - (row.applied[id] ?? 0) }))

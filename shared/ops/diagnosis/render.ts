@@ -3,6 +3,7 @@ import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
 import { logName, msText, nameOf, ROLES_ZH, text } from '../language.ts';
 import type { Language, Text } from '../language.ts';
 import { bytesText, countText, shellName, shellText, showLine } from '../text.ts';
+import { ACCESS_WORDS } from './access.ts';
 import type { Diagnosis } from './diagnose.ts';
 import { LAG_MS, POLICIES, STATUS_WORDS } from './findings.ts';
 import type { Finding, Reason, Votes } from './findings.ts';
@@ -23,16 +24,21 @@ export interface Words {
 export const KEEP_FOLDERS =
   "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on";
 
-export function render({ reason, member }: Pick<Finding<Reason>, 'reason' | 'member'>, language: Language): Words {
+type Rendered = Pick<Finding<Reason>, 'reason' | 'member' | 'storeNames'>;
+
+export function render({ reason, member, storeNames }: Rendered, language: Language): Words {
   // The compiler cannot see that the entry of a code takes the reason of that code.
-  const entry = (WORDS as Record<Reason['code'], unknown>)[reason.code] as (reason: Reason, who: Text) => Wording;
-  const [label, title, advice = ''] = entry(reason, member === undefined ? text('') : nameOf(member))[language];
+  const entry = (WORDS as Record<Reason['code'], unknown>)[reason.code] as Entry<Reason>;
+  const nameLogs: NameLogs = (logs, count = logs.length) => describeLogs(logs[0] ?? '', count, storeNames);
+  const [label, title, advice = ''] = entry(reason, member === undefined ? text('') : nameOf(member), nameLogs)[
+    language
+  ];
   const quote = 'why' in reason ? reason.why : 'error' in reason ? reason.error : '';
   return { label, title: showLine(title), advice: showLine(advice), quote: showLine(quote) };
 }
 
 /** One line in English: the title, the member's own words, and the advice. */
-export function lineOf(finding: Pick<Finding<Reason>, 'reason' | 'member'>, ...causes: readonly string[]): string {
+export function lineOf(finding: Rendered, ...causes: readonly string[]): string {
   const { title, quote, advice } = render(finding, 'en');
   const what = [quote === '' ? title : `${title}: ${quote}`, ...causes].join('; ');
   return advice === '' ? what : `${what.replace(/\.$/, '')}. ${advice}`;
@@ -46,15 +52,22 @@ const CHECK_BACKUP = text(
 const SUMMARY_FINDINGS_MAX = 5;
 
 /** The first line of `synodctl status`, and the word with which it begins. */
-export function summaryOf({ verdict, findings }: Diagnosis): { readonly code: string; readonly summary: string } {
+export function summaryOf({ access, verdict, findings }: Diagnosis): {
+  readonly code: string;
+  readonly summary: string;
+} {
   const word = STATUS_WORDS[verdict.reason.code];
   const flaws = findings
-    .filter(({ reason, severity }) => POLICIES[reason.code].isInSummary && (word === 'OK' || severity === 'error'))
+    .filter(
+      ({ reason, severity }) =>
+        POLICIES[reason.code].isInSummary &&
+        (word === 'OK' || severity === 'error' || reason.code === 'faults-injected'),
+    )
     .map((each) => render(each, 'en').title);
   if (flaws.length > SUMMARY_FINDINGS_MAX)
     flaws.splice(SUMMARY_FINDINGS_MAX, Infinity, `and ${flaws.length - SUMMARY_FINDINGS_MAX} more`);
   const although = flaws.length === 0 ? '' : `, although ${flaws.join('; ')}`;
-  const summary = `${word}: ${word === 'OK' ? lineOf(verdict) + although : lineOf(verdict, ...flaws)}`;
+  const summary = `${word}: ${ACCESS_WORDS[access].en}${word === 'OK' ? although : `, because ${lineOf(verdict, ...flaws)}`}`;
   const duplicate = findings.find(({ reason }) => reason.code === 'duplicate-id');
   if (duplicate === undefined) return { code: word, summary };
   return { code: 'SAME ID', summary: `SAME ID: ${lineOf(duplicate)} ${summary}` };
@@ -72,12 +85,14 @@ export function votesText({ voting, acceptors, needed }: Votes, isQuorum: boolea
   );
 }
 
-/** `log orders`, `log orders and 2 more` */
-function logsText(logs: readonly string[], count = logs.length): Text {
-  const name = logName(logs[0] ?? '');
-  return count > 1
-    ? text(`log ${name} and ${count - 1} more`, `${name} 等 ${count} 个日志`)
-    : text(`log ${name}`, `日志 ${name} `);
+/** `log orders`, `log orders and 2 more`, `store shop`. Commands take the name of a store's log, so that is given too. */
+function describeLogs(first: string, count: number, storeNames: Rendered['storeNames']): Text {
+  const [name, store] = [logName(first), storeNames?.get(first)];
+  const { en, zh } =
+    store === undefined
+      ? text(`log ${name}`, `日志 ${name} `)
+      : text(`store ${store} (log ${name})`, `存储 ${store}（日志 ${name}）`);
+  return count > 1 ? text(`${en} and ${count - 1} more`, `${zh}等 ${count} 个日志`) : text(en, zh);
 }
 
 function storesText(stores: readonly string[]): string {
@@ -90,8 +105,11 @@ function statusOf([log = '']: readonly string[]): string {
 
 type Wording = Readonly<Record<Language, readonly [label: string, title: string, advice?: string]>>;
 
-const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wording } = {
-  ok: () => ({ en: ['ready', 'values can be chosen'], zh: ['就绪', '可以选定值'] }),
+type NameLogs = (logs: readonly string[], count?: number) => Text;
+type Entry<R extends Reason> = (reason: R, who: Text, nameLogs: NameLogs) => Wording;
+
+const WORDS: { readonly [R in Reason as R['code']]: Entry<R> } = {
+  ok: () => ({ en: ['ready', ACCESS_WORDS.full.en], zh: ['就绪', ACCESS_WORDS.full.zh] }),
   pending: ({ members }) => ({
     en: ['no answer yet', `no answer yet from ${nameOf(...members).en}`],
     zh: ['尚未应答', `${nameOf(...members).zh} 尚未应答`],
@@ -136,18 +154,19 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     ],
     zh: ['法定人数的设置不一致', '法定人数设置不同的成员互相拒绝', '请给所有成员相同的 --quorum。'],
   }),
-  'no-quorum': (votes) => ({
-    en: [
-      'no quorum',
-      votesText(votes, false).en,
-      'Start the other acceptors, or repair the network to them. If their disks are lost for good, restore the cluster.',
-    ],
-    zh: [
-      '达不到法定人数',
-      votesText(votes, false).zh,
-      '请启动其余的接受者，或修复通往它们的网络。如果它们的磁盘已永久丢失，请恢复集群。',
-    ],
-  }),
+  'no-quorum': ({ isPartition, ...votes }) => {
+    const { en, zh } = votesText(votes, false);
+    const advice = isPartition
+      ? text(
+          'Enough acceptors run, but the proposers are cut off from them.',
+          '运行中的接受者足够，但提议者联系不到它们。',
+        )
+      : text(
+          'Start the other acceptors, or repair the network to them. If their disks are lost for good, restore the cluster.',
+          '请启动其余的接受者，或修复通往它们的网络。如果它们的磁盘已永久丢失，请恢复集群。',
+        );
+    return { en: ['no quorum', en, advice.en], zh: ['达不到法定人数', zh, advice.zh] };
+  },
   'no-room': (votes) => ({
     en: ['journals are full', votesText(votes, false).en, 'Make room at the acceptors that are full.'],
     zh: ['磁盘日志已写满', votesText(votes, false).zh, '请为已写满的接受者腾出空间。'],
@@ -173,24 +192,33 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     ],
   }),
   'no-proposer': () => ({
-    en: ['no proposer', 'nothing can be proposed', 'Start a proposer.'],
-    zh: ['没有提议者', '无法提议任何值', '请启动一个提议者。'],
+    en: ['no proposer', 'no proposer answers', 'Start a proposer.'],
+    zh: ['没有提议者', '没有提议者应答', '请启动一个提议者。'],
   }),
-  'no-learner': ({ led, writable }) => ({
-    en: [
-      'no learner can follow',
-      `nothing can be read${led === 0 ? '' : `, and ${writable} of ${led} logs with a leader take values`}`,
-      'A new leader needs a learner, too. Start one, or repair its network to the acceptors.',
-    ],
-    zh: [
-      '没有学习者能跟上',
-      `无法读取任何值${led === 0 ? '' : `，${led} 个有领导者的日志中有 ${writable} 个还能写入`}`,
-      '新的领导者也需要学习者。请启动一个，或修复它通往接受者的网络。',
-    ],
-  }),
-  'values-missing': ({ logs, isCut, holders }) => {
+  'no-learner': ({ writable }) => {
+    const native =
+      writable === 0
+        ? text('')
+        : text(
+            ' Until then, only logs that keep their leader take proposals.',
+            '在此之前，只有领导者不变的日志还接收提案。',
+          );
+    return {
+      en: [
+        'no learner',
+        'no learner answers and hears a quorum of acceptors',
+        `Learners serve all reads and every store. Start one, or repair its network to the acceptors.${native.en}`,
+      ],
+      zh: [
+        '没有学习者',
+        '没有学习者既有应答，又能听到法定人数的接受者',
+        `所有读取和存储都由学习者提供。请启动一个，或修复它通往接受者的网络。${native.zh}`,
+      ],
+    };
+  },
+  'values-missing': ({ logs, isCut, holders }, _, nameLogs) => {
     // The log of a state machine is named, because the remedy depends on it.
-    const { en, zh } = logsText([logs.find((log) => log.startsWith(MACHINE_LOG_PREFIX)) ?? logs[0] ?? ''], logs.length);
+    const { en, zh } = nameLogs([logs.find((log) => log.startsWith(MACHINE_LOG_PREFIX)) ?? logs[0] ?? ''], logs.length);
     const whom = holders.length === 0 ? text('a learner that had them', '曾持有它们的学习者') : nameOf(...holders);
     return {
       en: [
@@ -213,21 +241,21 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     ],
     zh: ['提案可能失败', '没有提议者既已就绪，又能联系到法定人数和学习者', '请查看各提议者。'],
   }),
-  'logs-refused': ({ logs }) => ({
+  'logs-refused': ({ logs }, _, nameLogs) => ({
     en: [
       'some logs take no new values',
-      `too many acceptors have no room for ${logsText(logs).en}`,
+      `too many acceptors have no room for ${nameLogs(logs).en}`,
       'Other logs go on. There is room again once enough learners hold the old values.',
     ],
     zh: [
       '部分日志不接收新值',
-      `太多接受者没有空间留给${logsText(logs).zh}`,
+      `太多接受者没有空间留给${nameLogs(logs).zh}`,
       '其他日志照常运行。足够多的学习者持有旧值后，空间就会释放。',
     ],
   }),
-  'logs-stopped': ({ logs }) => ({
-    en: ['some logs are stopped', `${logsText(logs).en} cannot be written`, `Other logs go on. See ${statusOf(logs)}`],
-    zh: ['部分日志已停止', `${logsText(logs).zh}无法写入`, `其他日志照常运行。参见 ${statusOf(logs)}`],
+  'logs-stopped': ({ logs }, _, nameLogs) => ({
+    en: ['some logs are stopped', `${nameLogs(logs).en} cannot go on`, `Other logs go on. See ${statusOf(logs)}`],
+    zh: ['部分日志已停止', `${nameLogs(logs).zh}无法继续`, `其他日志照常运行。参见 ${statusOf(logs)}`],
   }),
   'learners-blocked': () => ({
     en: [
@@ -258,6 +286,10 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     ],
   }),
 
+  'faults-injected': ({ members }) => ({
+    en: ['faults injected', `faults are injected at ${nameOf(...members).en}`, 'To end them, run: synodctl fault heal'],
+    zh: ['已注入故障', `${nameOf(...members).zh} 被注入了故障`, '要结束故障，请运行：synodctl fault heal'],
+  }),
   'duplicate-id': ({ addresses }, who) => ({
     en: ['same id', `${who.en} runs at ${addresses.join(' and at ')}`, 'Stop the second, or give it its own --id.'],
     zh: ['id 重复', `${who.zh} 同时运行于 ${addresses.join('、')}`, '请停止第二个，或给它单独的 --id。'],
@@ -311,9 +343,9 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       '已创建的存储在那里可能无法使用。参见 docs/run/alerts.md#synodlogstopped。',
     ],
   }),
-  'log-stopped': ({ logs, count }, who) => ({
-    en: ['log stopped', `${who.en} has STOPPED ${logsText(logs, count).en}`, 'See docs/run/alerts.md#synodlogstopped.'],
-    zh: ['日志已停止', `${who.zh} 停止了${logsText(logs, count).zh}`, '参见 docs/run/alerts.md#synodlogstopped。'],
+  'log-stopped': ({ logs, count }, who, nameLogs) => ({
+    en: ['log stopped', `${who.en} has STOPPED ${nameLogs(logs, count).en}`, 'See docs/run/alerts.md#synodlogstopped.'],
+    zh: ['日志已停止', `${who.zh} 停止了${nameLogs(logs, count).zh}`, '参见 docs/run/alerts.md#synodlogstopped。'],
   }),
   partition: ({ peers, direction, isOneWay }, who) => {
     const { en, zh } = nameOf(...peers);
@@ -342,15 +374,15 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       '在那里写入存储和状态机都会失败。请检查它的 --proposers 和防火墙。',
     ],
   }),
-  'log-refused': ({ logs }, who) => ({
+  'log-refused': ({ logs }, who, nameLogs) => ({
     en: [
       'refuses values',
-      `${who.en} refuses new values for ${logsText(logs).en}`,
+      `${who.en} refuses new values for ${nameLogs(logs).en}`,
       'A log gets a part of the journal. It is freed once enough learners hold the values.',
     ],
     zh: [
       '拒绝新值',
-      `${who.zh} 拒绝${logsText(logs).zh}的新值`,
+      `${who.zh} 拒绝${nameLogs(logs).zh}的新值`,
       '每个日志只能使用磁盘日志的一部分。足够多的学习者持有这些值后才会释放。',
     ],
   }),
@@ -370,41 +402,41 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
       ],
     };
   },
-  'leader-lost': ({ logs }, who) => ({
+  'leader-lost': ({ logs }, who, nameLogs) => ({
     en: [
       'no leader',
-      `no leader for ${logsText(logs).en}: ${who.en} was the last`,
+      `no leader for ${nameLogs(logs).en}: ${who.en} was the last`,
       'No other proposer has taken over.',
     ],
-    zh: ['没有领导者', `${logsText(logs).zh}没有领导者：${who.zh} 是上一任`, '没有别的提议者接任。'],
+    zh: ['没有领导者', `${nameLogs(logs).zh}没有领导者：${who.zh} 是上一任`, '没有别的提议者接任。'],
   }),
-  'not-elected': ({ logs }, who) => ({
+  'not-elected': ({ logs }, who, nameLogs) => ({
     en: [
       'no leader',
-      `no leader for ${logsText(logs).en}: ${who.en} is not elected yet`,
+      `no leader for ${nameLogs(logs).en}: ${who.en} is not elected yet`,
       'A new leader needs promises from a quorum, and a learner.',
     ],
     zh: [
       '没有领导者',
-      `${logsText(logs).zh}没有领导者：${who.zh} 尚未当选`,
+      `${nameLogs(logs).zh}没有领导者：${who.zh} 尚未当选`,
       '新的领导者需要法定人数的承诺，以及一个学习者。',
     ],
   }),
-  'log-unavailable': ({ logs }) => ({
-    en: ['log not served', `no learner serves ${logsText(logs).en}`, `Replace no disk. See ${statusOf(logs)}`],
-    zh: ['日志不可用', `没有学习者提供${logsText(logs).zh}`, `不要更换任何磁盘。参见 ${statusOf(logs)}`],
+  'log-unavailable': ({ logs }, _, nameLogs) => ({
+    en: ['log not served', `no learner serves ${nameLogs(logs).en}`, `Replace no disk. See ${statusOf(logs)}`],
+    zh: ['日志不可用', `没有学习者提供${nameLogs(logs).zh}`, `不要更换任何磁盘。参见 ${statusOf(logs)}`],
   }),
-  'log-incomplete': ({ logs }, who) => ({
+  'log-incomplete': ({ logs }, who, nameLogs) => ({
     en: [
       'lacks values',
-      `${who.en} does not serve ${logsText(logs).en}`,
+      `${who.en} does not serve ${nameLogs(logs).en}`,
       'It must copy values from another learner first.',
     ],
-    zh: ['缺少值', `${who.zh} 未提供${logsText(logs).zh}`, '它要先从其他学习者复制值。'],
+    zh: ['缺少值', `${who.zh} 未提供${nameLogs(logs).zh}`, '它要先从其他学习者复制值。'],
   }),
-  'log-stalled': ({ logs }, who) => ({
-    en: ['stalled', `${who.en} has STALLED in ${logsText(logs).en}`, `See ${statusOf(logs)}`],
-    zh: ['停滞', `${who.zh} 在${logsText(logs).zh}中停滞不前`, `参见 ${statusOf(logs)}`],
+  'log-stalled': ({ logs }, who, nameLogs) => ({
+    en: ['stalled', `${who.en} has STALLED in ${nameLogs(logs).en}`, `See ${statusOf(logs)}`],
+    zh: ['停滞', `${who.zh} 在${nameLogs(logs).zh}中停滞不前`, `参见 ${statusOf(logs)}`],
   }),
   'store-unserved': (_, who) => ({
     en: ['store not served', `${who.en} does not serve a store`, 'See synodctl store list.'],
@@ -458,18 +490,27 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     ],
     zh: ['链路中断', '能互相连接的学习者太少', '它们无法比对日志，磁盘日志可能被写满。请检查 --learners 和防火墙。'],
   }),
-  'few-holders': ({ needed }) => ({
-    en: [
-      'too few learners',
-      `acceptors hear fewer than the ${needed} learners that must hold a value before it is trimmed`,
-      'The journals grow, and no log can be ended. Start the missing learners.',
-    ],
-    zh: [
-      '学习者太少',
-      `一个值须由 ${needed} 个学习者持有才能裁剪，而接受者听到的学习者不足此数`,
-      '磁盘日志会不断增长，日志也无法结束。请启动缺少的学习者。',
-    ],
-  }),
+  'few-holders': ({ needed, running }) => {
+    const advice =
+      running < needed
+        ? text('Start the missing learners.', '请启动缺少的学习者。')
+        : text(
+            'Enough learners run: check their network to the acceptors.',
+            '运行中的学习者足够：请检查它们通往接受者的网络。',
+          );
+    return {
+      en: [
+        'too few learners',
+        `acceptors hear fewer than the ${needed} learners that must hold a value before it is trimmed`,
+        `The journals grow, and no log can be ended. ${advice.en}`,
+      ],
+      zh: [
+        '学习者太少',
+        `一个值须由 ${needed} 个学习者持有才能裁剪，而接受者听到的学习者不足此数`,
+        `磁盘日志会不断增长，日志也无法结束。${advice.zh}`,
+      ],
+    };
+  },
   'few-copies': ({ losses, copies, learners }) => {
     const more = losses + 2 - learners;
     const advice =

@@ -49,7 +49,8 @@ function choosing(members: readonly Member[], voters: Voters): Judgment | undefi
   const { up, full, proposers } = voters;
   const isCutOff = proposers.length > 0 && connected(voters).length === 0;
   const areAll = areAllProposersAsked(members);
-  if (!voters.canChoose(up) || (isCutOff && areAll)) return [false, { code: 'no-quorum', ...voters.votes }];
+  if (!voters.canChoose(up) || (isCutOff && areAll))
+    return [false, { code: 'no-quorum', isPartition: voters.canChoose(up), ...voters.votes }];
   if (full.length > 0 && !voters.canChoose(areAll ? voters.voting : without(up, full)))
     return [false, { code: 'no-room', ...voters.votes }];
   if (noneIs('proposer', members, () => true)) return [false, { code: 'no-proposer' }];

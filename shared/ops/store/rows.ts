@@ -1,4 +1,6 @@
 /** Each store of a cluster in one row, from the statuses of its learners. `store list`, `status`, `top` and the console show these rows. */
+import { storeLog } from '../../kv/log.ts';
+import { DEFAULT_STORE } from '../../machine/stores.ts';
 import { DEFAULT_GROUP, groupOf } from '../../membership/groups.ts';
 import { Role } from '../../wire/gen/synod/v1/common.ts';
 import type { LearnerServiceStatusResponse, StoreUse } from '../../wire/gen/synod/v1/learner_service.ts';
@@ -61,6 +63,16 @@ export function storeRows(learners: readonly StoresSaid[]): StoreRow[] {
 
 export function storeRowsOf(members: readonly Member[]): StoreRow[] {
   return storeRows(answering('learner', members).map(({ said }) => said.status));
+}
+
+/** The name of each store, by its log. `known` stands in while no learner reports any. */
+export function nameStoreLogs(
+  members: readonly Member[],
+  known?: ReadonlyMap<string, string>,
+): ReadonlyMap<string, string> {
+  const stores = answering('learner', members).flatMap(({ said }) => said.status.stores);
+  if (stores.length === 0 && known !== undefined) return known;
+  return new Map([DEFAULT_STORE, ...stores].map(({ number, name }) => [storeLog(number), name]));
 }
 
 /** For a list that may be cut off. */

@@ -102,8 +102,10 @@ afterAll(async () => {
   await cluster.close();
 });
 
-test('a healthy cluster can decide, has leaders, and measures round trips', async () => {
-  await verdict('The cluster can decide').filter({ hasText: '3 of 3 acceptors can vote, and it takes 2' }).waitFor();
+test('a healthy cluster serves clients, has leaders, and measures round trips', async () => {
+  await verdict('Clients can read and write')
+    .filter({ hasText: '3 of 3 acceptors can vote, and it takes 2' })
+    .waitFor();
   await shownLeader();
   await page.getByRole('link', { name: '<b>a name</b>' }).waitFor();
   for (const to of ['proposer-1', 'learner-2'])
@@ -132,6 +134,7 @@ test('the backup is shown with its age and its spans, and an old one is a proble
   await report(0, 'the disk is full');
   await card.getByText('The backup fails. the disk is full').waitFor();
   await tells('the backup lacks the last', () => report(3 * 3_600_000));
+  await verdict('Clients can read and write, but the backup lacks the last 180 minutes').waitFor();
   await card.getByText('Its newest point is 3 h old.').waitFor();
   await card.getByText('s3://<b>/prod · 2.0 KiB').waitFor();
   expect(await card.getByRole('listitem').allInnerTexts()).toEqual([
@@ -142,12 +145,12 @@ test('the backup is shown with its age and its spans, and an old one is a proble
   await trouble('the backup lacks').waitFor({ state: 'detached' });
 });
 
-test('one acceptor down is named and linked; with two down the cluster cannot decide, and a proposal waits', async () => {
+test('one acceptor down is named and linked; with two down clients cannot read or write, and a proposal waits', async () => {
   await tells('acceptor 2 does not answer', () => cluster.kill('acceptor-2'));
-  await verdict('The cluster can decide, but').filter({ hasText: '2 of 3 acceptors can vote' }).waitFor();
+  await verdict('Clients can read and write, but').filter({ hasText: '2 of 3 acceptors can vote' }).waitFor();
   await trouble('acceptor 2 does not answer').locator('a[href="#/members?member=acceptor-2"]').waitFor();
   await cluster.kill('acceptor-3');
-  await verdict('The cluster cannot decide: no quorum').waitFor();
+  await verdict('Clients cannot read or write: no quorum').waitFor();
   const proposed = Promise.allSettled([synod.propose('orders', 'waits')]);
   await page.locator('.ov-waits li', { hasText: 'orders' }).first().waitFor();
   expect(await barriersOf(page)).toEqual([]);
@@ -193,6 +196,20 @@ test('proposers whose connections stand while nothing gets through have no quoru
   await verdict('1 of 3 acceptors can vote, and it takes 2').waitFor();
 });
 
+test('two acceptors that are cut off on purpose are the whole story', async () => {
+  await cluster.ready(PATIENT);
+  await cluster.partition(['acceptor-2', 'acceptor-3']);
+  const proposed = Promise.allSettled([synod.propose('orders', 'waits')]);
+  await verdict('Clients cannot read or write: no quorum').filter({ hasText: 'Faults are injected at' }).waitFor();
+  await trouble('synodctl fault heal').waitFor();
+  // By then, the leader has given up and the learners have noticed.
+  await trouble(/acceptor 3 is cut off.*for (1[5-9]|[2-9]\d) s/).waitFor();
+  await logLine('no quorum').waitFor();
+  expect(await page.locator('main').innerText()).not.toMatch(/Start the|none needed|keeps up|stalled|no leader/i);
+  await cluster.heal();
+  expect(await proposed).toMatchObject([{ status: 'fulfilled' }]);
+});
+
 test('a killed leader is named, and so is its successor; without one the log has no leader', async () => {
   await cluster.ready(PATIENT);
   const killed = await shownLeader();
@@ -200,7 +217,7 @@ test('a killed leader is named, and so is its successor; without one the log has
   const next = await shownLeader();
   await tells(`: ${spoken(next)} was the last`, () => cluster.kill(next));
   await logLine('no leader').waitFor();
-  await verdict('The cluster cannot decide: no proposer').waitFor();
+  await verdict('Clients can read, but cannot write: no proposer').waitFor();
 });
 
 test('a slow disk is named', async () => {

@@ -31,7 +31,9 @@ describe('synodctl', () => {
   const calmStatus = (): Promise<string> =>
     eventually('status has no complaints', async () => {
       const { out } = await ctl('status');
-      return out.startsWith('OK: values can be chosen\n') && !/not ready|does not hear|not heard/.test(out) && out;
+      return (
+        out.startsWith('OK: clients can read and write\n') && !/not ready|does not hear|not heard/.test(out) && out
+      );
     });
 
   beforeAll(async () => {
@@ -51,7 +53,7 @@ describe('synodctl', () => {
   test('replaces a lost disk, and follows that change when it is run again', async () => {
     await harness.cluster.wipe('acceptor', 1);
     const before = await output(ctl('status'));
-    expect(before).toMatch(/^OK: values can be chosen, although acceptor 1 has lost its disk/);
+    expect(before).toMatch(/^OK: clients can read and write, although acceptor 1 has lost its disk/);
     expect(before).toMatch(/^acceptor 1 .* spare .*\n {2}.*another disk/m);
     expect(before).toContain(`\n  synodctl acceptor replace 1 --port-base ${harness.cluster.portBase}\n`);
     const said = await output(ctl('acceptor replace 1 --data DATA', 'yes\n'));

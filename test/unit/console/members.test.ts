@@ -188,7 +188,10 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
 
 test('the headline is that of the overview, also where the quorums are whole', () => {
   const { verdict, quorums } = pictureOf(lookAt(...[1, 2, 3].map((id) => acceptor(id, true, 'majority', 300_000))));
-  expect([verdict.title.en, quorums?.verdict.health]).toEqual(['The cluster can decide, but has 3 problems', 'good']);
+  expect([verdict.title.en, quorums?.verdict.health]).toEqual([
+    'Clients can read and write, but there are 3 problems',
+    'good',
+  ]);
 });
 
 test('the history of the configuration is told in both languages', () => {
@@ -303,4 +306,31 @@ test.each([
   }));
   const view = { history: [first, present], present, standings, proposed: undefined };
   expect(pictureOf({ ...lookAt(), view }).progress?.verdict.text.en).toContain(advice);
+});
+
+test.each([
+  ['has finished', true, 'unknown', []],
+  ['still copies', false, 'agreed', [expect.stringContaining('is under way')]],
+])('after a change, the only acceptor that answers %s', (_, isComplete, stage, remarks) => {
+  const first = firstOf([1, 2, 3]);
+  const present = nextOf(first, [1, 2, 4]);
+  const standings = present.members.slice(0, 1).map(({ acceptor, disk }) => ({
+    ...{ acceptor, disk, number: 2, isMember: true, speaks: true, isComplete },
+    ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
+    ...{ memberList: 0, zone: '', unwanted: [] },
+  }));
+  const picture = pictureOf({
+    ...lookAt(),
+    view: { history: [first, present], present, standings, proposed: undefined },
+  });
+  expect([picture.progress?.stage, picture.remarks.map(({ text }) => text.en)]).toEqual([stage, remarks]);
+});
+
+test('a learner does not lag in a store of another group', () => {
+  const log = 'synod.machine.store.2';
+  const other = learner(2, {});
+  const { said } = other;
+  if (typeof said !== 'string' && said.role === 'learner') said.status.group = 'blue';
+  const { members } = pictureOf(lookAt(learner(1, { [log]: 9 }), other, learner(3, {})));
+  expect(members.map(({ lag }) => lag?.slots)).toEqual([0, 0, 9]);
 });

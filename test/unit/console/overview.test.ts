@@ -175,6 +175,27 @@ test('a proposer with another quorum system does not hide that the acceptors are
   expect(diagnose({ members: cluster({ says: { p1, p2: p1 } }) }).canDecide).toBe(false);
 });
 
+test('two acceptors that are cut off on purpose are one story, without its symptoms', () => {
+  const process = { quorumSetting: 'majority', failedChecks: [], notReady: [], faults: ['drop all'] };
+  const [cut, stalled] = [{ ...HOLDERS, process }, { stalled: ['orders'] }];
+  const says = { a1: HOLDERS, a2: cut, a3: cut, l1: stalled, l2: stalled };
+  const world = { silent: /a[23]/, says, applied: { l1: 4, l2: 4 } };
+  const overview = after(world, world, world);
+  expect(overview.verdict).toMatchObject({
+    title: { en: 'Clients cannot read or write: no quorum' },
+    why: { en: expect.stringMatching(/cut off from them\. Faults are injected at acceptors 2, 3\.$/) },
+  });
+  expect(keys(overview)).toEqual(['faults-injected', 'partition acceptor-2', 'partition acceptor-3']);
+  expect(overview.logs.shown).toMatchObject([{ health: 'bad', note: { en: 'no quorum' } }]);
+  expect(JSON.stringify(overview)).not.toContain('keeps up');
+  expect(JSON.stringify(after({ applied: world.applied }))).toContain('keeps up');
+});
+
+test('nobody is told to start learners that run', () => {
+  const { troubles } = after({ silent: /l1>a1|l2>a2/, says: { a1: HOLDERS, a2: HOLDERS } });
+  expect(troubles.shown.find(({ kind }) => kind === 'few-holders')?.detail.en).toContain('Enough learners run');
+});
+
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
 });
@@ -279,8 +300,8 @@ test.each([
   expect(keys(after(world, world, world))).toEqual(expected);
 });
 
-test('an amber headline says that there are problems', () => {
-  const title = { en: 'The cluster can decide, but has 1 problem' };
+test('an amber headline names the only problem', () => {
+  const title = { en: 'Clients can read and write, but acceptor 3 does not hear proposer 1' };
   expect(after({ silent: /p1>a3/ }).verdict).toMatchObject({ health: 'warn', title });
 });
 
@@ -386,17 +407,20 @@ test('acceptors at which a log has used its part are named, and the log is red i
 test.each([
   [40_000_000, 'bad'],
   [500, 'warn'],
-])('silent acceptors whose sync takes %i µs come before the proposer that they do not elect', (syncUs, health) => {
-  const silent = {
-    speaks: false,
-    silentBecause: 'a cause',
-    journal: { hasRoom: true, keptBecause: '', refusedLogs: [], syncUs },
-  };
-  const world = { claim: { leading: Leading.LEADING_CANDIDATE }, says: { a2: silent, a3: silent } };
-  const { verdict, troubles } = after(world, world, world);
-  expect(verdict.why.en).toMatch(/Look at acceptors 2, 3\.$/);
-  expect(troubles.shown).toMatchObject([{ health }, { health }, { kind: 'not-elected' }]);
-});
+])(
+  'silent acceptors whose sync takes %i µs are named, and the proposer that they do not elect is not',
+  (syncUs, health) => {
+    const silent = {
+      speaks: false,
+      silentBecause: 'a cause',
+      journal: { hasRoom: true, keptBecause: '', refusedLogs: [], syncUs },
+    };
+    const world = { claim: { leading: Leading.LEADING_CANDIDATE }, says: { a2: silent, a3: silent } };
+    const { verdict, troubles } = after(world, world, world);
+    expect(verdict.why.en).toMatch(/Look at acceptors 2, 3\.$/);
+    expect(troubles.shown).toMatchObject([{ health }, { health }]);
+  },
+);
 
 test('those that are not ready for lack of silent acceptors are not blamed', () => {
   const silent = { speaks: false, silentBecause: 'a cause' };

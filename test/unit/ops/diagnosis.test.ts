@@ -405,8 +405,30 @@ describe('the first line of status', () => {
   test('names the store or log that cannot be written', () => {
     const summary = (world: World): string => summaryOf(diagnose({ members: cluster(world) })).summary;
     expect(summary({ full: ['shop'] })).toMatch(/^STORE FULL: .*store shop/);
-    expect(summary({ stopped: { l1: ['orders'], l2: ['orders'] } })).toMatch(/^LOGS STOPPED: log orders/);
+    expect(summary({ stopped: { l1: ['orders'], l2: ['orders'] } })).toMatch(/^LOGS STOPPED: .*log orders/);
     expect(summary({ unserved: { l1: ['shop'], l2: ['shop'] } })).toMatch(/^STORE NOT SERVED: .*store shop/);
+  });
+
+  test.each<[World, string]>([
+    [{ down: ['l1', 'l2'] }, 'NO LEARNER: clients cannot read or write, because no learner answers'],
+    [{ down: ['l1', 'l2'], led: 1 }, 'NO LEARNER: clients cannot read, and cannot write to any store, because'],
+    [{ down: ['p1', 'p2'] }, 'NO PROPOSER: clients can read, but cannot write, because no proposer answers'],
+    [{ down: ['p1', 'p2', 'l1', 'l2'] }, 'NO PROPOSER: clients cannot read or write, because'],
+    [{ down: ['p1', 'p2'], unnamed: ['l1', 'l2'] }, 'NO PROPOSER: clients cannot write, because'],
+    [{ cut: true }, 'NO QUORUM: clients can read, but cannot write, because'],
+    [{ waiting: ['a1', 'a2'] }, 'NO ROOM: clients can read, but cannot write, because'],
+    [{ full: ['shop'] }, 'STORE FULL: some writes fail, because'],
+    [
+      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 },
+      'NO ELECTIONS: clients cannot read, and some writes fail, because',
+    ],
+    [
+      { stopped: { l1: ['synod.machine.store.2'], l2: ['synod.machine.store.2'] } },
+      'LOGS STOPPED: some reads and writes fail, because store shop (log synod.machine.store.2)',
+    ],
+    [{ setting: '' }, 'UNKNOWN: it is not known whether clients can read and write, because'],
+  ])('says what clients can do, and then why: %j', (world, beginning) => {
+    expect(summaryOf(diagnose({ members: cluster(world) })).summary.slice(0, beginning.length)).toBe(beginning);
   });
 
   test('does not say that losing no machine loses data', () => {
@@ -419,6 +441,7 @@ describe('the first line of status', () => {
     [{ down: ['a1'] }, 0],
     [{ down: ['l1'] }, 0],
     [{ down: ['a1', 'a2'] }, null],
+    [{ cut: true }, null],
     [{ acceptors: 5 }, 1],
     [{ copies: { a2: 1 } }, 0],
   ])('with %j, the cluster survives %s more losses', (world, losses) => {
@@ -457,9 +480,9 @@ describe('the first line of status', () => {
   });
 
   test.each<[World, RegExp]>([
-    [{}, /^OK: values can be chosen$/],
-    [{ down: ['a3'] }, /^OK: values can be chosen, although acceptor 3 /],
-    [{ down: ['a2', 'a3'] }, /^NO QUORUM: 1 of 3 .*; acceptor 2 .*; acceptor 3 /],
+    [{}, /^OK: clients can read and write$/],
+    [{ down: ['a3'] }, /^OK: clients can read and write, although acceptor 3 /],
+    [{ down: ['a2', 'a3'] }, /^NO QUORUM: clients cannot read or write, because 1 of 3 .*; acceptor 2 .*; acceptor 3 /],
     [{ acceptors: 13, down: ['a1', 'a2', 'a3', 'a4', 'a5', 'a6'] }, /; acceptor 5 [^;]*; and 1 more$/],
   ])('begins with a fixed word, and names the members in trouble: %j', (world, line) => {
     expect(summaryOf(diagnose({ members: cluster(world) })).summary).toMatch(line);
@@ -638,7 +661,7 @@ test.each([
     canDecide: true,
     findings: [{ reason: { code: 'duplicate-id', addresses: ['a:1', 'b:1'] } }],
   });
-  expect(summaryOf(twice).summary).toMatch(/^SAME ID: .* OK: values can be chosen$/);
+  expect(summaryOf(twice).summary).toMatch(/^SAME ID: .* OK: clients can read and write$/);
   expect(diagnose({ members: [...others, at('a:1', 1), at('b:1', 1)] }).findings).toEqual([]);
 });
 

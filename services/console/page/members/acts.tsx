@@ -231,13 +231,18 @@ function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
   const { log = '', to } = params;
   const given: MoveWish = { log, to: Number(to) };
+  const store = cluster.leaders.shown.find((each) => each.log === log)?.store;
   const preview = usePreview(log === '' || to === undefined ? undefined : given, (wish) =>
     request('members.previewMove', wish),
   );
   const { value } = preview;
   return (
     <Confirm
-      title={t('Move a leader', '迁移领导者')}
+      title={
+        store === undefined
+          ? t('Move a leader', '迁移领导者')
+          : t(`Move the leader of store ${store}`, `迁移存储 ${store} 的领导者`)
+      }
       label={t('Move', '迁移')}
       run={value && (() => request('members.move', { ...given, previewed: value.previewed }))}
       onClose={() => set(CLOSED)}

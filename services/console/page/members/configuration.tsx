@@ -1,8 +1,9 @@
 /** The configuration with its history and its last change, and who leads. */
 import type { VNode } from 'preact';
 import type { ChangeProgress, Members, PastConfiguration } from '../../api/members.ts';
-import { linkTo, useAddress } from '../address.ts';
+import { useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
+import { LogLink } from '../overview/log-link.tsx';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
@@ -102,6 +103,7 @@ export function ChangeNotice({ number, cluster: { history, progress }, onClose }
 }
 
 function Progress({ progress: { stage, verdict, members } }: { readonly progress: ChangeProgress }): VNode {
+  if (stage === 'unknown') return <Says told={verdict} />;
   const stages = [
     ['agreed', t('Agreed', '已达成一致'), t('the successor is chosen', '后继配置已选定')],
     ['closed', t('Closed', '已关闭'), t('the old one decides no more', '旧配置不再作决定')],
@@ -154,13 +156,11 @@ export function LeadersCard({ cluster: { leaders, logsMax } }: { readonly cluste
           )}
         </p>
       ) : (
-        <Table label={title} heads={[t('Log', '日志'), t('Leader', '领导者'), t('Actions', '操作')]}>
-          {leaders.shown.map(({ log, leader, canMove }) => (
+        <Table label={title} heads={[t('Store or log', '存储或日志'), t('Leader', '领导者'), t('Actions', '操作')]}>
+          {leaders.shown.map(({ log, store, leader, canMove }) => (
             <tr key={log} class="members-leader">
               <th scope="row">
-                <a href={linkTo('proposals', { log })}>
-                  <bdi>{log}</bdi>
-                </a>
+                <LogLink log={log} store={store} />
               </th>
               <td>
                 <MemberLink role="proposer" id={leader} />
@@ -170,7 +170,7 @@ export function LeadersCard({ cluster: { leaders, logsMax } }: { readonly cluste
                   <ActButton
                     right="operate"
                     class="members-small"
-                    label={t(`Move the leader of ${log}`, `迁移 ${log} 的领导者`)}
+                    label={t(`Move the leader of ${store ?? log}`, `迁移 ${store ?? log} 的领导者`)}
                     onClick={() => set({ act: 'move', log })}
                   >
                     {t('Move', '迁移')}

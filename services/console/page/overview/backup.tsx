@@ -5,7 +5,20 @@ import { t } from '../language.ts';
 import { State } from '../parts/state.tsx';
 import { duration, moment, size } from '../units.ts';
 
-export function Backup({ overview: { backup } }: { readonly overview: Pick<Overview, 'backup'> }): VNode {
+export function Backup({
+  overview: { backup, hasLearner },
+}: {
+  readonly overview: Pick<Overview, 'backup' | 'hasLearner'>;
+}): VNode {
+  if (hasLearner === false)
+    return (
+      <p class="empty">
+        {t(
+          'Only learners know the state of the backup, and none answers.',
+          '只有学习者知道备份的状态，但没有学习者应答。',
+        )}
+      </p>
+    );
   if (backup === undefined)
     return (
       <p class="empty">

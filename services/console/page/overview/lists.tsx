@@ -1,21 +1,13 @@
 /** Who leads what, and what waits. */
 import type { VNode } from 'preact';
 import type { Overview, Some } from '../../api/overview.ts';
-import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
 import { Quote } from '../parts/quote.tsx';
 import { MemberName, State } from '../parts/state.tsx';
 import { andMore, count } from '../units.ts';
+import { LogLink } from './log-link.tsx';
 import { Lasting } from './verdict.tsx';
-
-function LogLink({ log }: { readonly log: string }): VNode {
-  return (
-    <a class="ov-log" href={linkTo('proposals', { log })} title={log}>
-      <bdi>{log}</bdi>
-    </a>
-  );
-}
 
 function More({ of: { shown, total } }: { readonly of: Some<unknown> }): VNode | null {
   if (total <= shown.length) return null;
@@ -42,7 +34,7 @@ export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly o
       <table class="ov-logs">
         <thead>
           <tr>
-            <th scope="col">{t('Log', '日志')}</th>
+            <th scope="col">{t('Store or log', '存储或日志')}</th>
             <th scope="col">{t('Leader', '领导者')}</th>
             <th scope="col">{t('Ballot', '编号')}</th>
             <th scope="col" class="number">
@@ -51,10 +43,10 @@ export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly o
           </tr>
         </thead>
         <tbody>
-          {logs.shown.map(({ log, health, leader, note, ballot, chosen }) => (
+          {logs.shown.map(({ log, store, health, leader, note, ballot, chosen }) => (
             <tr key={log}>
               <th scope="row">
-                <LogLink log={log} />
+                <LogLink class="ov-log" log={log} store={store} />
               </th>
               <td>
                 {leader !== null && <MemberName role="proposer" id={leader} />}{' '}
@@ -88,7 +80,7 @@ export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<O
               {wait.log !== undefined && (
                 <>
                   {' · '}
-                  <LogLink log={wait.log} />
+                  <LogLink class="ov-log" log={wait.log} store={wait.store} />
                 </>
               )}
             </span>

@@ -1,4 +1,4 @@
-/** The overview: can the cluster decide, and which member has a problem. */
+/** The overview: can clients read and write, and which member has a problem. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Overview } from '../../api/overview.ts';
@@ -48,7 +48,13 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
             <Troubles overview={overview} />
           </div>
         </Card>
-        <Card title={t('Members', '成员')}>
+        <Card
+          title={t('Members', '成员')}
+          hint={t(
+            'A write is committed once a quorum of acceptors votes for it. Learners serve the stores.',
+            '法定人数的接受者投票后，写入即被提交。存储由学习者提供。',
+          )}
+        >
           <MembersPicture overview={overview} />
         </Card>
         <Card
@@ -59,7 +65,13 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
           <MatrixLegend />
         </Card>
         <div class="ov-side">
-          <Card title={t('Who leads what', '谁领导什么')}>
+          <Card
+            title={t('Who leads what', '谁领导什么')}
+            hint={t(
+              'In etcd, a ballot is a term, a slot is an index, and chosen is committed.',
+              '编号相当于 etcd 的任期，槽位相当于索引，选定即提交。',
+            )}
+          >
             <Logs overview={overview} />
           </Card>
           {span === undefined && (

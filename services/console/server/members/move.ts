@@ -8,7 +8,7 @@ import { text } from '../../../../shared/ops/language.ts';
 import type { Member } from '../../../../shared/ops/member.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { askToLead } from '../../../../shared/ops/reach.ts';
-import { readClientLog } from '../../../../shared/wire/codec/client.ts';
+import { readMovableLog } from '../../../../shared/wire/codec/client.ts';
 import type { MovePreview, MoveWish } from '../../api/members.ts';
 import type { Text, Told } from '../../api/protocol.ts';
 import type { Look } from '../overview/live.ts';
@@ -20,7 +20,7 @@ import { shellName } from '../../../../shared/ops/text.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
-  const members = await gather(await patient(setting), { log: readClientLog(wish.log), all: false, logsMax: 1 });
+  const members = await gather(await patient(setting), { log: readMovableLog(wish.log), all: false, logsMax: 1 });
   return moveOf({ ...(await setting.look()), members, diagnosis: diagnose({ members }) }, wish);
 }
 

@@ -1,10 +1,11 @@
 /** The whole view: the diagnosis, and what it does not have. */
 import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
+import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { idsOf } from '../../../../shared/membership/configuration.ts';
 import { changeWords } from '../../../../shared/membership/differences.ts';
 import { legalSystems } from '../../../../shared/ops/configuration/operator.ts';
-import { progressOf } from '../../../../shared/ops/configuration/progress.ts';
+import { isUnderWay, progressOf } from '../../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
 import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
 import { without } from '../../../../shared/ops/diagnosis/voters.ts';
@@ -15,7 +16,7 @@ import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } fr
 import type { Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
 import { LOGS_MAX } from '../overview/asker.ts';
-import { firstOf, forPage, toldOf } from '../overview/draw.ts';
+import { byKindAndName, countStores, firstOf, forPage, toldOf } from '../overview/draw.ts';
 import type { Look } from '../overview/live.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
@@ -38,18 +39,16 @@ export function pictureOf(survey: Survey): Members {
   const rows = members.map((member) => rowOf(member, survey, certificates?.get(member.place.address)));
   const progress = view === undefined || view.present.number === 1 ? undefined : changeOf(view);
   const leaders = diagnosis.logs
-    .flatMap(({ row: { log }, leader }) =>
-      leader === null ? [] : { log, leader, canMove: !log.startsWith(RESERVED_LOG_PREFIX) },
-    )
-    .sort((a, b) => Number(b.canMove) - Number(a.canMove));
+    .flatMap(({ row: { log }, leader }) => {
+      const canMove = isStoreLog(log) || !log.startsWith(RESERVED_LOG_PREFIX);
+      return leader === null ? [] : { log, store: diagnosis.storeNames.get(log), leader, canMove };
+    })
+    .sort(byKindAndName);
   const history = view?.history ?? [];
   return {
     verdict: overview.verdict,
     problems: forPage(overview).troubles,
-    remarks: [
-      ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),
-      ...remarksOf(rows, survey),
-    ],
+    remarks: [...(progress?.verdict.health === 'warn' ? [progress.verdict] : []), ...remarksOf(rows, survey)],
     quorums: standing && quorumsOf(standing),
     losses: standing === undefined ? [] : lossesNow(standing),
     systems: standing === undefined ? [] : legalSystems(standing.ids).map(({ setting }) => setting),
@@ -60,7 +59,7 @@ export function pictureOf(survey: Survey): Members {
     progress,
     members: rows,
     hasTls: certificates !== undefined,
-    leaders: firstOf(leaders, LEADERS_MAX),
+    leaders: firstOf(leaders, LEADERS_MAX + countStores(leaders)),
     logsMax: overview.logs.total > diagnosis.logs.length ? LOGS_MAX : undefined,
   };
 }
@@ -87,6 +86,11 @@ export function standingOf({ diagnosis, overview }: Look): Standing | undefined 
 }
 
 const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };
+const KEEP_DISKS = verdict(
+  'unknown',
+  'The acceptors that answer have finished this change. Delete no old disk until the others answer, too.',
+  '有应答的接受者都已完成此变更。其余接受者应答之前，不要删除任何旧磁盘。',
+);
 const NEEDS_LEARNER = {
   en: 'A role that starts may now find the acceptors only through a learner. Check that one is ready before you stop the last of those in --acceptors.',
   zh: '角色启动时可能只能通过学习者找到接受者。停止 --acceptors 中的最后一个接受者之前，请确认有学习者已就绪。',
@@ -94,6 +98,7 @@ const NEEDS_LEARNER = {
 
 function changeOf(view: View): ChangeProgress {
   const { stage, members } = progressOf(view);
+  if (stage !== 'done' && !isUnderWay(view)) return { stage: 'unknown', verdict: KEEP_DISKS, members: [] };
   const { number } = view.present;
   const complete = members.filter(({ state }) => state === 'complete').length;
   const [en, zh] = [

@@ -83,7 +83,8 @@ function healthOf(standing: Standing): Health {
 
 function verdictOf(standing: Standing): Told {
   const health = healthOf(standing);
-  if (health === 'bad') return verdict('bad', 'No quorum: nothing can be chosen.', '没有法定人数：无法选定任何值。');
+  if (health === 'bad')
+    return verdict('bad', 'No quorum: no write can be committed.', '没有法定人数：无法提交任何写入。');
   if (health === 'warn')
     return verdict(
       'warn',
@@ -95,20 +96,20 @@ function verdictOf(standing: Standing): Told {
   if (safe > 0)
     return verdict(
       'good',
-      `The acceptors can decide, and survive the loss of any ${safe === 1 ? 'one' : safe} of them.`,
-      `接受者可以作出决定，并能容忍再失去任意 ${safe} 个。`,
+      `The acceptors have a quorum, and survive the loss of any ${safe === 1 ? 'one' : safe} of them.`,
+      `接受者已达到法定人数，并能容忍再失去任意 ${safe} 个。`,
     );
   const needed = rows[0]?.ways.filter((way) => way.health !== 'good').flatMap(({ ids }) => ids) ?? [];
   if (needed.length === 0)
     return verdict(
       'warn',
-      'The acceptors can decide, but trimmed values are not on a second learner.',
-      '接受者可以作出决定，但没有第二个学习者持有已裁剪的值。',
+      'The acceptors have a quorum, but trimmed values are not on a second learner.',
+      '接受者已达到法定人数，但没有第二个学习者持有已裁剪的值。',
     );
   return verdict(
     'warn',
-    `The acceptors can decide, but cannot spare acceptor ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(needed.map(String))}.`,
-    `接受者可以作出决定，但不能再失去接受者 ${needed.join('、')}${needed.length > 1 ? ' 中的任何一个' : ''}。`,
+    `The acceptors have a quorum, but cannot spare acceptor ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(needed.map(String))}.`,
+    `接受者已达到法定人数，但不能再失去接受者 ${needed.join('、')}${needed.length > 1 ? ' 中的任何一个' : ''}。`,
   );
 }
 

@@ -6,7 +6,7 @@ import type { Reach } from '../../../../shared/ops/reach.ts';
 import { UNHEARD_MS } from '../../../../shared/ops/member.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 
-/** Logs that are looked at: the first by name. */
+/** Logs that are looked at: the first by name, and those of stores. */
 export const LOGS_MAX = 100;
 /** How long a look waits for a request that it began. */
 const WAIT_MS = 3 * DEFAULT_TIMING.heartbeatMs;
@@ -24,7 +24,7 @@ export class Asker {
   async gather(reach: Reach): Promise<Member[]> {
     for (const [key, { at }] of this.#answers)
       if (!this.#asking.has(key) && performance.now() - at > UNHEARD_MS) this.#answers.delete(key);
-    return gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
+    return gather(reach, { all: true, logsMax: LOGS_MAX, stores: true }, async (place, ...how) => {
       const key = `${place.role} ${place.address}`;
       if (!this.#asking.has(key)) {
         this.#asking.add(key);

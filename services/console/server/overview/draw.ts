@@ -1,7 +1,8 @@
 /** The parts of a diagnosis as the page takes them, for a running cluster and for a recording alike. */
+import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
+import { ACCESS_WORDS } from '../../../../shared/ops/diagnosis/access.ts';
 import { isAboutBackup } from '../../../../shared/ops/diagnosis/backup.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { isPartialOutage } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { Finding, Reason } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { Hearing as Heard } from '../../../../shared/ops/diagnosis/links.ts';
 import type { LogState } from '../../../../shared/ops/diagnosis/logs.ts';
@@ -9,7 +10,6 @@ import { render, votesText } from '../../../../shared/ops/diagnosis/render.ts';
 import type { Words } from '../../../../shared/ops/diagnosis/render.ts';
 import { inBoth, nameOf, quoted, ROLE_ORDER, sentence, text } from '../../../../shared/ops/language.ts';
 import { isSame, ofRole } from '../../../../shared/ops/member.ts';
-import { countText } from '../../../../shared/ops/text.ts';
 import { keyOf } from '../../api/overview.ts';
 import type {
   Backup,
@@ -48,8 +48,12 @@ export function wordsOf(finding: Finding<Reason>, part: keyof Words): Text {
 
 /** The title as a sentence, and the advice. */
 export function toldOf(finding: Finding<Reason>): Text {
+  return joined(titleAsSentence(finding), wordsOf(finding, 'advice'));
+}
+
+function titleAsSentence(finding: Finding<Reason>): Text {
   const { en, zh } = wordsOf(finding, 'title');
-  return joined(sentence(en, zh), wordsOf(finding, 'advice'));
+  return sentence(en, zh);
 }
 
 function joined(...sentences: readonly Text[]): Text {
@@ -90,14 +94,11 @@ export function lagOf(member: Who, { findings }: Diagnosis): Extract<Reason, { c
 }
 
 export function backupOf({ backup, findings }: Diagnosis): Backup | undefined {
-  const problems = findings.filter(isAboutBackup).map((finding) => {
-    const { en, zh } = wordsOf(finding, 'title');
-    return {
-      title: sentence(en, zh),
-      quote: quoted(render(finding, 'en').quote),
-      isWarning: finding.severity !== 'info',
-    };
-  });
+  const problems = findings.filter(isAboutBackup).map((finding) => ({
+    title: titleAsSentence(finding),
+    quote: quoted(render(finding, 'en').quote),
+    isWarning: finding.severity !== 'info',
+  }));
   if (backup === undefined && problems.length === 0) return undefined;
   const { target = '', ageMs = 0, bytes = 0, spans = [] } = backup ?? {};
   const health = problems.some(({ isWarning }) => isWarning) ? 'warn' : 'good';
@@ -108,45 +109,50 @@ export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): Hearing {
   return forMs === undefined ? hearing : { ...hearing, sinceMs: atMs - forMs };
 }
 
-/** It quotes no member, so it is whole in both languages. */
+/** Says what clients can do, and then the cause. It quotes no member, so it is whole in both languages. */
 export function bannerOf(
-  { canDecide, verdict, findings }: Diagnosis,
+  { access, canDecide, verdict, findings }: Diagnosis,
   quorum: Quorum,
   troubles: readonly Trouble[],
 ): Verdict {
   const { code } = verdict.reason;
   if (code === 'pending') {
-    const title = text('Checking whether the cluster can decide', '正在检查集群能否作出决定');
+    const title = text('Checking whether clients can read and write', '正在检查客户端能否读写');
     return { health: 'unknown', canDecide, title, why: toldOf(verdict) };
   }
   // No member is to blame for these, so they are not among the troubles.
   const caveats = findings.filter(
     ({ reason }) => reason.code === 'not-asked' || reason.code === 'learners-partitioned',
   );
-  const { length } = troubles;
-  const problems = length === 0 ? undefined : text(`has ${countText(length, 'problem')}`, `有 ${length} 个问题`);
-  const rest = code === 'ok' ? problems : wordsOf(verdict, 'label');
-  const head =
-    canDecide === null
-      ? text('It is not known whether the cluster can decide', '不知道集群能否作出决定')
-      : canDecide
-        ? text('The cluster can decide', '集群可以作出决定')
-        : isPartialOutage(verdict.reason)
-          ? text('Some writes fail', '部分写入会失败')
-          : text('The cluster cannot decide', '集群无法作出决定');
-  const link = canDecide === true ? text(', but ', '，但') : text(': ', '：');
+  const isOk = code === 'ok';
+  const rest = isOk ? summarize(troubles) : wordsOf(verdict, 'label');
+  const link = isOk ? text(', but ', '，但') : text(': ', '：');
+  const { en, zh } = inBoth(
+    (language) => ACCESS_WORDS[access][language] + (rest === undefined ? '' : link[language] + rest[language]),
+  );
+  const faults = isOk ? undefined : findings.find(({ reason }) => reason.code === 'faults-injected');
   const isWell = rest === undefined && caveats.length === 0;
   return {
     health: canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad',
     canDecide,
-    title: rest === undefined ? head : inBoth((language) => head[language] + link[language] + rest[language]),
-    why: joined(code === 'ok' ? quorum.words : toldOf(verdict), ...caveats.map(toldOf), lookAt(troubles)),
+    title: text(en.charAt(0).toUpperCase() + en.slice(1), zh),
+    why: joined(
+      isOk ? quorum.words : toldOf(verdict),
+      ...caveats.map(toldOf),
+      faults === undefined ? lookAt(troubles) : titleAsSentence(faults),
+    ),
   };
 }
 
-/** Those with the first kind of trouble: the others are often its effects. */
+function summarize(troubles: readonly Trouble[]): Text | undefined {
+  const { length } = troubles;
+  return length > 1 ? text(`there are ${length} problems`, `有 ${length} 个问题`) : troubles[0]?.title;
+}
+
+/** The members with the first kind of trouble that names any: the other kinds are often its effects. */
 function lookAt(troubles: readonly Trouble[]): Text {
-  const first = troubles.flatMap(({ kind, member }) => (kind === troubles[0]?.kind ? (member ?? []) : []));
+  const firstKind = troubles.find(({ member }) => member !== undefined)?.kind;
+  const first = troubles.flatMap(({ kind, member }) => (kind === firstKind ? (member ?? []) : []));
   const names = nameOf(...new Map(first.map((member) => [keyOf(member), member])).values());
   return first.length === 0 ? NOTHING : sentence(`look at ${names.en}`, `请查看${names.zh}`);
 }
@@ -185,10 +191,24 @@ export const LOG_STATES: Readonly<Record<LogState, readonly [Health, Text]>> = {
   'no-leader': ['bad', text('no leader', '没有领导者')],
 };
 
-/** Those that are stuck first, each by name. */
+type NamedLog = Pick<LogLine, 'log' | 'store'>;
+
+/** Stores come first, and Synod's own logs last. */
+export function byKindAndName(a: NamedLog, b: NamedLog): number {
+  const rank = ({ log, store }: NamedLog): number =>
+    store !== undefined ? 0 : log.startsWith(RESERVED_LOG_PREFIX) ? 2 : 1;
+  return rank(a) - rank(b) || ((a.store ?? a.log) < (b.store ?? b.log) ? -1 : 1);
+}
+
+/** Stores come first. Among them, and among the other logs, those that are stuck come first. */
 export function sortedLines(lines: readonly LogLine[]): LogLine[] {
-  const rank = ({ health }: LogLine): number => ['bad', 'warn', 'good', 'unknown'].indexOf(health);
-  return [...lines].sort((a, b) => rank(a) - rank(b) || (a.log < b.log ? -1 : 1));
+  const rank = ({ health, store }: LogLine): number =>
+    ['bad', 'warn', 'good', 'unknown'].indexOf(health) + (store === undefined ? 4 : 0);
+  return lines.toSorted((a, b) => rank(a) - rank(b) || byKindAndName(a, b));
+}
+
+export function countStores(logs: readonly NamedLog[]): number {
+  return logs.filter(({ store }) => store !== undefined).length;
 }
 
 export function tookOver(before: number | undefined): Text {

@@ -8,7 +8,7 @@ import { LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
 import type { RoleName } from '../../../../shared/ops/endpoints.ts';
 import { msText, quoted, text } from '../../../../shared/ops/language.ts';
-import { isReady, whoOf } from '../../../../shared/ops/member.ts';
+import { answering, isReady, whoOf } from '../../../../shared/ops/member.ts';
 import type { Member, Said } from '../../../../shared/ops/member.ts';
 import { countText } from '../../../../shared/ops/text.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
@@ -20,6 +20,7 @@ import {
   backupOf,
   bannerOf,
   byRoleAndId,
+  countStores,
   findingKey,
   firstOf,
   hearingOf,
@@ -51,6 +52,7 @@ interface Memory {
   /** By log: its last leader, and the one before that. */
   readonly leaders: Map<string, number>;
   readonly predecessors: Map<string, number | undefined>;
+  readonly storeNames: ReadonlyMap<string, string>;
   /** How far each log was chosen at recent looks, the oldest first. */
   readonly chosen: readonly { readonly atMs: number; readonly slots: ReadonlyMap<string, number> }[];
 }
@@ -62,12 +64,16 @@ export class Live {
     // After a pause, what the last look saw says nothing of what lasts.
     const last = this.#last && atMs - this.#last.atMs <= 2 * DEFAULT_TIMING.callMs ? this.#last : undefined;
     const then = last?.chosen.findLast((look) => look.atMs <= atMs - LAG_MS);
-    const past = { leaders: last?.leaders ?? new Map(), chosen: then?.slots ?? new Map() };
+    const past = {
+      leaders: last?.leaders ?? new Map(),
+      chosen: then?.slots ?? new Map(),
+      storeNames: last?.storeNames,
+    };
     const diagnosis = diagnose({ members: all, notFound, logsMax: LOGS_MAX, past });
-    const { members, logs, hearings, findings } = diagnosis;
+    const { members, logs, hearings, findings, storeNames } = diagnosis;
     const slots = new Map(logs.map(({ row, chosen }) => [row.log, chosen]));
     const chosen = [...(last?.chosen ?? []).filter((look) => look.atMs >= (then?.atMs ?? 0)), { atMs, slots }];
-    const next: Memory = { atMs, since: new Map(), leaders: new Map(), predecessors: new Map(), chosen };
+    const next: Memory = { atMs, since: new Map(), leaders: new Map(), predecessors: new Map(), storeNames, chosen };
     this.#last = next;
 
     /** `forMs`: how long already, if a member knows. */
@@ -82,7 +88,7 @@ export class Live {
       return atMs - trouble.sinceMs >= (POLICIES[finding.reason.code].graceMs ?? 0) ? trouble : [];
     });
     const waits = members
-      .flatMap((member) => waitsOf(member, since))
+      .flatMap((member) => waitsOf(member, storeNames, since))
       .filter(({ sinceMs }) => atMs - sinceMs >= DEFAULT_TIMING.tickMs)
       .sort((a, b) => a.sinceMs - b.sinceMs);
     const lines = sortedLines(logs.map((log) => lineOf(log, last, next)));
@@ -94,9 +100,10 @@ export class Live {
       members: members.map((member) => stateOf(member, diagnosis, troubles)).sort(byRoleAndId),
       quorum,
       hearings: hearings.map((hearing) => hearingOf(hearing, atMs)),
-      logs: firstOf(lines, SHOWN.logs, Math.max(lines.length, ...members.map(logsBeyond))),
+      logs: firstOf(lines, SHOWN.logs + countStores(lines), Math.max(lines.length, ...members.map(logsBeyond))),
       waits: firstOf(waits, SHOWN.waits),
       stores: firstOf(troubledFirst(storeRowsOf(members)), SHOWN.stores),
+      hasLearner: answering('learner', members).length > 0,
       backup: backupOf(diagnosis),
     };
     return { members: all, diagnosis, overview };
@@ -115,16 +122,19 @@ function lineOf(
   if (current !== undefined) next.leaders.set(log, current);
   next.predecessors.set(log, predecessor);
   const [health, note] = LOG_STATES[state];
-  return { log, ballot, chosen, leader, health, note: state === 'led' ? tookOver(predecessor) : note };
+  const store = next.storeNames.get(log);
+  return { log, store, ballot, chosen, leader, health, note: state === 'led' ? tookOver(predecessor) : note };
 }
 
 function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Trouble[]): MemberState {
   const who = whoOf(member);
   const worst = worstOf(who, troubles);
+  // A learner that is stalled or cut off, or whose cluster commits nothing, has no lag only because it sees no writes.
+  const isFollowing = worst === undefined && diagnosis.access === 'full';
   return {
     ...who,
     ...(worst === undefined ? untroubled(member) : { health: worst.health, word: worst.label }),
-    fact: factOf(member, lagOf(who, diagnosis)?.slots),
+    fact: factOf(member, lagOf(who, diagnosis)?.slots, isFollowing),
     counts: who.role === 'acceptor' && diagnosis.voters.voting.includes(who.id),
   };
 }
@@ -137,7 +147,7 @@ function untroubled({ said, isPending }: Member): Pick<MemberState, 'health' | '
     : { health: 'unknown', word: text('waiting', '等待中') };
 }
 
-function factOf({ said }: Member, lag: number | undefined): Text {
+function factOf({ said }: Member, lag: number | undefined, isFollowing: boolean): Text {
   if (typeof said === 'string') return NOTHING;
   switch (said.role) {
     case 'proposer':
@@ -148,6 +158,7 @@ function factOf({ said }: Member, lag: number | undefined): Text {
     }
     case 'learner':
       if (lag !== undefined) return text(`${countText(lag, 'slot')} behind`, `落后 ${lag} 个槽位`);
+      if (!isFollowing) return NOTHING;
       return said.logs.length < LOGS_MAX
         ? text('keeps up', '没有落后')
         : text(`keeps up in the first ${LOGS_MAX} logs`, `前 ${LOGS_MAX} 个日志没有落后`);
@@ -159,10 +170,10 @@ function logsBeyond({ said }: Member): number {
   return typeof said !== 'string' && said.logs.length >= LOGS_MAX ? said.status.logs : 0;
 }
 
-function waitsOf(member: Member, since: (key: string) => Since): Wait[] {
+function waitsOf(member: Member, storeNames: Memory['storeNames'], since: (key: string) => Since): Wait[] {
   return (typeof member.said === 'string' ? [] : waiting(member.said)).map(({ at, ...wait }) => {
     const key = `${keyOf(whoOf(member))} ${at} ${wait.log}`;
-    return { ...wait, key, member: whoOf(member), ...since(`wait ${key}`) };
+    return { ...wait, store: storeNames.get(wait.log), key, member: whoOf(member), ...since(`wait ${key}`) };
   });
 }
 

@@ -1,0 +1,57 @@
+/** What clients can do now. Every view of a diagnosis says this first. */
+import { text } from '../language.ts';
+import type { Text } from '../language.ts';
+import { answering, failsCheck, heardBy, isUnreachable, ofRole } from '../member.ts';
+import type { Member } from '../member.ts';
+import { isPartialOutage } from './findings.ts';
+import type { Verdict } from './findings.ts';
+import type { Voters } from './voters.ts';
+
+/** Each is a clause without a full stop. A read is a linearizable one, as is the default in etcd. */
+export const ACCESS_WORDS = {
+  full: text('clients can read and write', '客户端可以读写'),
+  unknown: text('it is not known whether clients can read and write', '不知道客户端能否读写'),
+  none: text('clients cannot read or write', '客户端无法读写'),
+  'read-only': text('clients can read, but cannot write', '客户端可以读取，但无法写入'),
+  'no-writes': text('clients cannot write', '客户端无法写入'),
+  'no-reads': text('clients cannot read, and some writes fail', '客户端无法读取，部分写入会失败'),
+  'no-stores': text('clients cannot read, and cannot write to any store', '客户端无法读取，也无法写入任何存储'),
+  'some-writes': text('some writes fail', '部分写入会失败'),
+  'some-calls': text('some reads and writes fail', '部分读写会失败'),
+} as const satisfies Record<string, Text>;
+
+export type Access = keyof typeof ACCESS_WORDS;
+
+export function judgeAccess(
+  canDecide: boolean | null,
+  verdict: Verdict,
+  members: readonly Member[],
+  voters: Voters,
+): Access {
+  const { code } = verdict;
+  if (canDecide === null) return 'unknown';
+  if (code === 'ok') return 'full';
+  if (code === 'no-learner') return verdict.writable > 0 ? 'no-stores' : 'none';
+  const reads = canRead(members, voters);
+  if (code === 'no-elections' || isPartialOutage(verdict)) {
+    if (reads === false) return 'no-reads';
+    return ['values-missing', 'logs-stopped', 'stores-unserved'].includes(code) ? 'some-calls' : 'some-writes';
+  }
+  return reads === undefined ? 'no-writes' : reads ? 'read-only' : 'none';
+}
+
+/** A read needs a learner that reaches a phase-1 quorum, and no proposer. Undefined if the members that answer do not tell. */
+function canRead(members: readonly Member[], voters: Voters): boolean | undefined {
+  if (voters.quorum === undefined) return undefined;
+  if (!voters.canElect(voters.up)) return false;
+  const isServed = answering('learner', members).some(
+    ({ said }) =>
+      !failsCheck(said, 'acceptors') &&
+      voters.canElect(heardBy(said, 'acceptor').filter((id) => voters.up.includes(id))),
+  );
+  if (isServed) return true;
+  const learners = ofRole('learner', members);
+  const areAllAsked =
+    learners.length > 0 && learners.every((each) => typeof each.said !== 'string' || isUnreachable(each));
+  return areAllAsked ? false : undefined;
+}
