@@ -86,7 +86,6 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
   // A member that is away has a finding of its own, which says more.
   const needed = away.length === 0 ? listNeededZones(zones) : [];
   const found = [
-    ...injectedFaults(members),
     ...duplicates(listed),
     ...members.flatMap((member) => memberFindings(member, voters, hearings)),
     ...unheardAcceptors(members, voters),
@@ -94,7 +93,10 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
     ...otherLinkFindings(members),
     ...ofLogs,
     ...needed.map((zone) => finding({ code: 'zone-needed', zone })),
-    ...[...clusterProblems(listed, voters, holding), ...backupProblems(members)].map((problem) => finding(problem)),
+    ...clusterProblems(listed, voters, holding).map((problem) => finding(problem)),
+    ...backupProblems(members).map((problem) =>
+      finding(problem, undefined, problem.code === 'backup-old' ? backup?.ageMs : undefined),
+    ),
   ];
   const findings = selectCauses(found, reason, members, voters).map((each) => ({ ...each, storeNames }));
   const severity = reason.code === 'ok' ? 'info' : canDecide === false ? 'error' : 'warning';
@@ -138,13 +140,6 @@ function memberFindings(member: Member, voters: Voters, hearings: readonly Heari
   );
 }
 
-function injectedFaults(members: readonly Member[]): Finding[] {
-  const faulty = members.filter(
-    ({ said }) => typeof said !== 'string' && (said.status.process?.faults ?? []).length > 0,
-  );
-  return faulty.length === 0 ? [] : [finding({ code: 'faults-injected', members: faulty.map(whoOf) })];
-}
-
 /** Where no acceptor was asked, the other members still tell which are away. */
 function unheardAcceptors(members: readonly Member[], { ids, up }: Voters): Finding[] {
   if (ofRole('acceptor', members).length > 0) return [];
@@ -172,6 +167,8 @@ function* clusterProblems(
   voters: Voters,
   holding: Holding | undefined,
 ): Generator<Problem> {
+  if (members.some(({ said }) => typeof said !== 'string' && (said.status.process?.faults ?? []).length > 0))
+    yield { code: 'faults-injected' };
   const learners = ofRole('learner', members);
   const areLearnersAsked = learners.length > 0 && learners.every(({ absent }) => absent !== 'not asked');
   // Operators take a plain OK as leave to replace a disk, so it needs an answer from every learner.

@@ -67,7 +67,7 @@ export function isQuorumLost({ code }: Verdict): boolean {
 
 /** `why` is what a member said itself. It is shown, and never read. */
 export type Problem =
-  | { readonly code: 'faults-injected'; readonly members: readonly Who[] }
+  | { readonly code: 'faults-injected' }
   | { readonly code: 'duplicate-id'; readonly addresses: readonly string[] }
   | { readonly code: 'unreachable'; readonly why: string }
   | { readonly code: 'access-denied'; readonly why: string }

@@ -206,12 +206,12 @@ const WORDS: { readonly [R in Reason as R['code']]: Entry<R> } = {
     return {
       en: [
         'no learner',
-        'no learner answers and hears a quorum of acceptors',
+        'no learner is up and connected to a quorum of acceptors',
         `Learners serve all reads and every store. Start one, or repair its network to the acceptors.${native.en}`,
       ],
       zh: [
         '没有学习者',
-        '没有学习者既有应答，又能听到法定人数的接受者',
+        '没有连接到法定人数接受者的学习者在运行',
         `所有读取和存储都由学习者提供。请启动一个，或修复它通往接受者的网络。${native.zh}`,
       ],
     };
@@ -286,9 +286,13 @@ const WORDS: { readonly [R in Reason as R['code']]: Entry<R> } = {
     ],
   }),
 
-  'faults-injected': ({ members }) => ({
-    en: ['faults injected', `faults are injected at ${nameOf(...members).en}`, 'To end them, run: synodctl fault heal'],
-    zh: ['已注入故障', `${nameOf(...members).zh} 被注入了故障`, '要结束故障，请运行：synodctl fault heal'],
+  'faults-injected': () => ({
+    en: [
+      'faults injected',
+      'faults are injected on purpose',
+      'List them with synodctl fault list, and end them with synodctl fault heal.',
+    ],
+    zh: ['已注入故障', '有人为注入的故障', '可用 synodctl fault list 查看，用 synodctl fault heal 结束。'],
   }),
   'duplicate-id': ({ addresses }, who) => ({
     en: ['same id', `${who.en} runs at ${addresses.join(' and at ')}`, 'Stop the second, or give it its own --id.'],

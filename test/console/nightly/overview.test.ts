@@ -200,7 +200,7 @@ test('two acceptors that are cut off on purpose are the whole story', async () =
   await cluster.ready(PATIENT);
   await cluster.partition(['acceptor-2', 'acceptor-3']);
   const proposed = Promise.allSettled([synod.propose('orders', 'waits')]);
-  await verdict('Clients cannot read or write: no quorum').filter({ hasText: 'Faults are injected at' }).waitFor();
+  await verdict('Clients cannot read or write: no quorum').filter({ hasText: 'Faults are injected' }).waitFor();
   await trouble('synodctl fault heal').waitFor();
   // By then, the leader has given up and the learners have noticed.
   await trouble(/acceptor 3 is cut off.*for (1[5-9]|[2-9]\d) s/).waitFor();

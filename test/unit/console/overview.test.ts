@@ -183,10 +183,13 @@ test('two acceptors that are cut off on purpose are one story, without its sympt
   const overview = after(world, world, world);
   expect(overview.verdict).toMatchObject({
     title: { en: 'Clients cannot read or write: no quorum' },
-    why: { en: expect.stringMatching(/cut off from them\. Faults are injected at acceptors 2, 3\.$/) },
+    why: {
+      en: expect.stringMatching(/cut off from them\. Faults are injected on purpose\. Look at acceptors 2, 3\.$/),
+    },
   });
   expect(keys(overview)).toEqual(['faults-injected', 'partition acceptor-2', 'partition acceptor-3']);
   expect(overview.logs.shown).toMatchObject([{ health: 'bad', note: { en: 'no quorum' } }]);
+  expect(overview.members[0]).toMatchObject({ role: 'proposer', word: { en: 'waiting' } });
   expect(JSON.stringify(overview)).not.toContain('keeps up');
   expect(JSON.stringify(after({ applied: world.applied }))).toContain('keeps up');
 });

@@ -410,7 +410,7 @@ describe('the first line of status', () => {
   });
 
   test.each<[World, string]>([
-    [{ down: ['l1', 'l2'] }, 'NO LEARNER: clients cannot read or write, because no learner answers'],
+    [{ down: ['l1', 'l2'] }, 'NO LEARNER: clients cannot read or write, because no learner is up'],
     [{ down: ['l1', 'l2'], led: 1 }, 'NO LEARNER: clients cannot read, and cannot write to any store, because'],
     [{ down: ['p1', 'p2'] }, 'NO PROPOSER: clients can read, but cannot write, because no proposer answers'],
     [{ down: ['p1', 'p2', 'l1', 'l2'] }, 'NO PROPOSER: clients cannot read or write, because'],

@@ -38,7 +38,7 @@ const EXAMPLES: { readonly [R in Reason as R['code']]: Omit<R, 'code'> } = {
   'stores-full': { stores: ['a'] },
   'stores-unserved': { stores: ['a', 'b'] },
   'learners-blocked': {},
-  'faults-injected': { members: peers },
+  'faults-injected': {},
   'duplicate-id': { addresses: ['a:1', 'b:1'] },
   unreachable: { why },
   'access-denied': { why },

@@ -31,11 +31,10 @@ export function Backup({
     );
   const { health, problems, target, ageMs, bytes, spans } = backup;
   const age = duration(ageMs);
+  const newest = t(`Its newest point is ${age} old.`, `最新的恢复点在 ${age} 前。`);
   return (
     <div class="ov-backup">
-      {spans.total > 0 && (
-        <State health={health}>{t(`Its newest point is ${age} old.`, `最新的恢复点在 ${age} 前。`)}</State>
-      )}
+      {spans.total > 0 && (health === 'good' ? <State health={health}>{newest}</State> : <p>{newest}</p>)}
       {problems.map(({ title, quote, isWarning }) => {
         const words = `${t(title.en, title.zh)} ${quote}`;
         return isWarning ? (

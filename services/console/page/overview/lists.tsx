@@ -50,7 +50,7 @@ export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly o
               </th>
               <td>
                 {leader !== null && <MemberName role="proposer" id={leader} />}{' '}
-                {health === 'bad' ? (
+                {health === 'bad' || health === 'warn' ? (
                   <State health={health}>{said(note)}</State>
                 ) : (
                   <span class="hint">{said(note)}</span>

@@ -48,9 +48,13 @@ function Line({ store }: { readonly store: StoreLine }): VNode {
   return (
     <tr>
       <th scope="row">
-        <a href={linkTo('store', { store: name })}>{name}</a>
+        <a href={linkTo('store', { store: name })}>
+          <bdi>{name}</bdi>
+        </a>
       </th>
-      <td>{movingTo === null ? group : t(`${group}, moving to ${movingTo}`, `${group}，正迁往 ${movingTo}`)}</td>
+      <td>
+        {movingTo === null ? <bdi>{group}</bdi> : t(`${group}, moving to ${movingTo}`, `${group}，正迁往 ${movingTo}`)}
+      </td>
       <td class="number">{keys === null ? '–' : count(keys)}</td>
       <td class="number">{bytes === null || quota === null ? '–' : `${size(bytes)} / ${size(quota)}`}</td>
       <td class="number">{count(store.writesPerSecond)}</td>

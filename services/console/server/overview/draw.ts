@@ -125,12 +125,13 @@ export function bannerOf(
     ({ reason }) => reason.code === 'not-asked' || reason.code === 'learners-partitioned',
   );
   const isOk = code === 'ok';
+  const only = troubles.length === 1 ? troubles[0] : undefined;
   const rest = isOk ? summarize(troubles) : wordsOf(verdict, 'label');
   const link = isOk ? text(', but ', '，但') : text(': ', '：');
   const { en, zh } = inBoth(
     (language) => ACCESS_WORDS[access][language] + (rest === undefined ? '' : link[language] + rest[language]),
   );
-  const faults = isOk ? undefined : findings.find(({ reason }) => reason.code === 'faults-injected');
+  const faults = isOk ? [] : findings.filter(({ reason }) => reason.code === 'faults-injected');
   const isWell = rest === undefined && caveats.length === 0;
   return {
     health: canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad',
@@ -139,7 +140,9 @@ export function bannerOf(
     why: joined(
       isOk ? quorum.words : toldOf(verdict),
       ...caveats.map(toldOf),
-      faults === undefined ? lookAt(troubles) : titleAsSentence(faults),
+      ...faults.map(titleAsSentence),
+      // A single problem that is no member's, such as an old backup, has its advice in place of a member to look at.
+      isOk && only !== undefined && only.member === undefined ? only.detail : lookAt(troubles),
     ),
   };
 }

@@ -4,7 +4,7 @@ import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { storeRowsOf, troubledFirst } from '../../../../shared/ops/store/rows.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
-import { LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
+import { isQuorumLost, LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
 import type { RoleName } from '../../../../shared/ops/endpoints.ts';
 import { msText, quoted, text } from '../../../../shared/ops/language.ts';
@@ -133,16 +133,18 @@ function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Troubl
   const isFollowing = worst === undefined && diagnosis.access === 'full';
   return {
     ...who,
-    ...(worst === undefined ? untroubled(member) : { health: worst.health, word: worst.label }),
+    ...(worst === undefined ? untroubled(member, diagnosis) : { health: worst.health, word: worst.label }),
     fact: factOf(member, lagOf(who, diagnosis)?.slots, isFollowing),
     counts: who.role === 'acceptor' && diagnosis.voters.voting.includes(who.id),
   };
 }
 
-function untroubled({ said, isPending }: Member): Pick<MemberState, 'health' | 'word'> {
+function untroubled({ said, isPending }: Member, { verdict }: Diagnosis): Pick<MemberState, 'health' | 'word'> {
   if (typeof said === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known', '未知') };
+  // A proposer calls itself ready until two of its probes have failed.
+  const lacksQuorum = said.role === 'proposer' && isQuorumLost(verdict.reason);
   // One that only waits for others must not catch the eye.
-  return isReady(said)
+  return isReady(said) && !lacksQuorum
     ? { health: 'good', word: text('ready', '就绪') }
     : { health: 'unknown', word: text('waiting', '等待中') };
 }
