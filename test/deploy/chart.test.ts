@@ -210,7 +210,7 @@ rendering('the chart', () => {
   });
 
   test('is two separate clusters under two aliases', () => {
-    const all = ['networkPolicies.enabled=true', 'tls.source=cert-manager'];
+    const all = ['networkPolicies.enabled=true', 'monitoring.enabled=true', 'tls.source=cert-manager'];
     const values = ['locks', 'Config_2'].flatMap((alias) => all.map((value) => `${alias}.${value}`));
     const objects = asDependency([{ alias: 'locks' }, { alias: 'Config_2' }], values);
     const separate = ['app-locks', 'app-config-2'].map((name) => chart({ name, values: all }));
