@@ -80,10 +80,21 @@ const KIND = {
   openOrderedSession: 7,
   request: 8,
 } as const;
+const OPENINGS: readonly unknown[] = [
+  KIND.openSession,
+  KIND.openMachineSession,
+  KIND.openSessionV3,
+  KIND.openOrderedSession,
+];
 const CLIENT_BYTES = 16;
 const NO_OP: NoOp = { kind: 'no-op' };
 const NOTHING = new Uint8Array(0);
 const NO_PLACE: Place = { client: '', session: 0, sequence: 0, acknowledged: 0 };
+
+/** Whether an entry opens a session. It looks only at the first bytes, because it is called for every proposal. */
+export function isOpening(entry: Uint8Array): boolean {
+  return entry[0] === 0x08 && OPENINGS.includes(entry[1]);
+}
 
 /** The protobuf bytes of an entry. Throws INVALID_ARGUMENT for a client id that is not 32 lower-case hex digits. */
 export function encodeEntry(entry: Entry): Uint8Array {

@@ -1,5 +1,6 @@
 /** What a trace says about each message, whoever sends or receives it. */
 import type { Batch } from '../base/batch.ts';
+import { isOpening } from '../machine/entry.ts';
 import { isFast } from '../paxos/ballot.ts';
 import type { FromAcceptor, LearnerToAcceptor, ToAcceptor, ToLearner, VoteRange } from '../paxos/messages.ts';
 import type { Answer, PeerMessage } from '../paxos/peers.ts';
@@ -37,7 +38,17 @@ function messageDraft(message: Message, tracer: Tracer): MessageDraft | undefine
     case 'accept': {
       const { log, ballot, first, batch } = message;
       const batches = () => [{ first, values: batch.values() }];
-      return { message: 'accept', log, ballot, first, count: batch.count, value: firstValue(tracer, batch), batches };
+      const word = batch.count === 1 && isOpening(batch.first) ? 'session' : '';
+      return {
+        message: 'accept',
+        log,
+        ballot,
+        first,
+        count: batch.count,
+        word,
+        value: firstValue(tracer, batch),
+        batches,
+      };
     }
     case 'votes': {
       const { log, ballot, first, count, batch } = message;

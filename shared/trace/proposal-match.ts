@@ -98,11 +98,6 @@ export function proposalOf(entry: Uint8Array): ProposalId | undefined {
   return undefined;
 }
 
-/** Whether an entry opens a session. It looks only at the first bytes, because it is called for every proposal. */
-export function isOpening(entry: Uint8Array): boolean {
-  return entry[0] === 0x08 && entry[1] === 0x02;
-}
-
 /** The beginning of a client's payload; undefined for entries without one. */
 export function payloadOf(entry: Uint8Array, bytesMax: number): Uint8Array | undefined {
   try {

@@ -28,7 +28,7 @@ export interface Deed extends Partial<Omit<AnyTraceEvent, 'kind' | 'count'>> {
   count: number;
   /** Of a store: its revision after these slots, and by how much they have raised it. */
   readonly revision?: number;
-  readonly revisions?: number;
+  readonly revisions?: number | undefined;
   readonly isDeed: true;
 }
 

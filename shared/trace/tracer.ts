@@ -153,6 +153,7 @@ export function eventOf(draft: TraceDraft, sequence: number, atMs: number): Coun
     first: draft.first,
     count: draft.count ?? 0,
     number: draft.number ?? 0,
+    revisions: draft.revisions,
     word: draft.word ?? '',
     why: draft.why ?? '',
     outcome: draft.outcome,

@@ -9,7 +9,7 @@ import type { Head } from '../../../shared/kv/head.ts';
 import type { Advance } from '../../../shared/kv/lease-clock.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import type { Recent } from '../../../shared/trace/recent.ts';
+import type { Tracer } from '../../../shared/trace/tracer.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { Waiting } from '../waiting.ts';
@@ -35,7 +35,7 @@ export interface StoreNodePorts extends ReadPorts {
   /** The ids of the other learners that answer. */
   readonly others: () => readonly number[];
   /** It is told the revisions of each slot, and how long the commands of this learner took. */
-  readonly recent?: Recent;
+  readonly tracer?: Tracer;
   /** For the tests of users: only `advance` moves the clock of the store. */
   readonly hasVirtualTime?: boolean;
 }
@@ -214,7 +214,7 @@ export class StoreNode {
     onApplied?: (outcome: Outcome) => void,
     advance?: Advance,
   ): Promise<void> {
-    const { clock, timing, replicated, recent, unixMs } = this.ports;
+    const { clock, timing, replicated, tracer, unixMs } = this.ports;
     const since = clock.now();
     const measured = this.time.advance(since);
     const { clock: from, elapsedMs } = advance ?? measured;
@@ -228,7 +228,10 @@ export class StoreNode {
       const { slot, result } = await replicated.execute(command, deadline, (outcome) =>
         onApplied?.(outcome as Outcome),
       );
-      recent?.deed({ kind: 'answered', log: this.log, first: slot, count: 1, word: 'chosen', isDeed: true }, since);
+      tracer?.recent.deed(
+        { kind: 'answered', log: this.log, first: slot, count: 1, word: 'chosen', isDeed: true },
+        since,
+      );
       const { clock: movedTo } = result as Outcome;
       if (movedTo !== undefined) this.time.moved(movedTo, measured.until);
     } catch (error) {
@@ -256,16 +259,11 @@ export class StoreNode {
     this.logins.add(outcome, this.ports.unixMs());
     this.#look();
     const { revision } = this.#seen;
-    if (before > 0)
-      this.ports.recent?.deed({
-        kind: 'applied',
-        log: this.log,
-        first: slot,
-        count: 1,
-        revision,
-        revisions: revision - before,
-        isDeed: true,
-      });
+    const { tracer } = this.ports;
+    if (before === 0 || tracer === undefined) return;
+    const [log, revisions] = [this.log, revision - before];
+    tracer.recent.deed({ kind: 'applied', log, first: slot, count: 1, revision, revisions, isDeed: true });
+    if (tracer.isOn) tracer.record({ kind: 'revision', log, first: slot, count: 1, number: revision, revisions });
   }
 
   /** Slots of the log were learned by a ballot of this proposer. */

@@ -20,6 +20,7 @@ const NAMES: Readonly<Record<Exclude<TraceKind, 'sent' | 'received'> | TraceMess
   trimmed: '丢弃旧的投票',
   learned: '已获知',
   applied: '已应用',
+  revision: '存储已执行命令',
   gap: '请求缺少的值',
   opened: '已开放快速投票',
   closed: '结束快速投票',

@@ -79,6 +79,7 @@ const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Tr
   trimmed: { part: 'learning', brief: ({ first }) => `dropped its votes below slot ${first}` },
   learned: { part: 'learning', brief: (_, __, slots) => `learned ${slots}` },
   applied: { part: 'learning', brief: (_, __, slots) => `applied ${slots}` },
+  revision: { part: 'learning', brief: ({ number }, _, slots) => `is at revision ${number} after ${slots}` },
   gap: {
     part: 'learning',
     brief: ({ word }, _, slots) => `misses ${slots} and asks ${word === 'finish' ? 'a proposer to finish them' : word}`,

@@ -68,6 +68,7 @@ const NEEDS = {
   collision: ['ballot', 'first'],
   recovering: ['ballot', 'first'],
   left: [],
+  revision: ['first'],
 } as const satisfies Readonly<Record<string, readonly (keyof AnyTraceEvent)[]>>;
 export type TraceKind = keyof typeof NEEDS;
 export const TRACE_KINDS = Object.keys(NEEDS) as readonly TraceKind[];
@@ -95,6 +96,8 @@ export interface AnyTraceEvent {
   readonly first: number | undefined;
   readonly count: number;
   readonly number: number;
+  /** By how much a command has raised the revision of its store. Undefined stands for 0. */
+  readonly revisions?: number | undefined;
   readonly word: string;
   /** For a person. */
   readonly why: string;
@@ -192,6 +195,7 @@ export function writeTraceEvent(event: AnyTraceEvent): WireEvent {
     peer: event.peer?.id ?? 0,
     cause: event.cause,
     number: event.number,
+    revisions: event.revisions ?? 0,
     word: event.word,
     why: event.why,
     outcome: OUTCOMES.indexOf(event.outcome) as WireEvent['outcome'],
@@ -226,6 +230,7 @@ export function readTraceEvent(wire: WireEvent): TraceEvent | undefined {
     first: wire.first,
     count: wire.count,
     number: wire.number,
+    revisions: wire.revisions === 0 ? undefined : wire.revisions,
     word: wire.word,
     why: wire.why,
     outcome: OUTCOMES[wire.outcome],

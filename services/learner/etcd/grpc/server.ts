@@ -96,7 +96,7 @@ export class StoreServer {
         host.scheduler.soon(callback);
       },
       others: () => this.#otherHolders(),
-      recent: host.tracer.recent,
+      tracer: host.tracer,
       hasVirtualTime: ports.virtualTime !== undefined,
     });
     const usualId = (learner: number): bigint => numberOf(`${config.cluster} learner ${learner}`);

@@ -86,6 +86,8 @@ export const TraceKind = {
    * unknown (the fate of a slot was not known in time).
    */
   TRACE_KIND_LEFT: 26,
+  /** TRACE_KIND_REVISION - A store has applied the command in this slot. `number` is its revision afterwards. */
+  TRACE_KIND_REVISION: 27,
 } as const;
 
 export type TraceKind = typeof TraceKind[keyof typeof TraceKind];
@@ -118,6 +120,7 @@ export namespace TraceKind {
   export type TRACE_KIND_COLLISION = typeof TraceKind.TRACE_KIND_COLLISION;
   export type TRACE_KIND_RECOVERING = typeof TraceKind.TRACE_KIND_RECOVERING;
   export type TRACE_KIND_LEFT = typeof TraceKind.TRACE_KIND_LEFT;
+  export type TRACE_KIND_REVISION = typeof TraceKind.TRACE_KIND_REVISION;
 }
 
 export const TraceMessage = {
@@ -130,6 +133,7 @@ export const TraceMessage = {
   TRACE_MESSAGE_PROMISE: 4,
   /** TRACE_MESSAGE_REJECT - `higher` and `word` as in REJECTED. For a conflict at a fast ballot, `value` is the one that was voted for. */
   TRACE_MESSAGE_REJECT: 5,
+  /** TRACE_MESSAGE_ACCEPT - `word` is session if its only entry opens a session. */
   TRACE_MESSAGE_ACCEPT: 6,
   /** TRACE_MESSAGE_ACCEPTED - The opener of a fast ballot also receives this for values that others sent, with the `value`. */
   TRACE_MESSAGE_ACCEPTED: 7,
@@ -236,7 +240,7 @@ export interface TraceEvent {
    * batched messages.
    */
   cause: number;
-  /** For FORWARD and FORWARDED. */
+  /** For FORWARD, FORWARDED and REVISION. */
   number: number;
   /** One of the words listed for the kind. */
   word: string;
@@ -254,6 +258,8 @@ export interface TraceEvent {
   votes: TraceVotes[];
   /** For ANSWERED and FORWARDED, if refused. */
   outcome: Outcome;
+  /** For REVISION: by how much the command has raised the revision. */
+  revisions: number;
 }
 
 function createBaseTraceProposal(): TraceProposal {
@@ -426,6 +432,7 @@ function createBaseTraceEvent(): TraceEvent {
     value: new Uint8Array(0),
     votes: [],
     outcome: 0,
+    revisions: 0,
   };
 }
 
@@ -493,6 +500,9 @@ export const TraceEvent: MessageFns<TraceEvent> = {
     }
     if (message.outcome !== 0) {
       writer.uint32(168).int32(message.outcome);
+    }
+    if (message.revisions !== 0) {
+      writer.uint32(176).uint64(message.revisions);
     }
     return writer;
   },
@@ -676,6 +686,14 @@ export const TraceEvent: MessageFns<TraceEvent> = {
             }
 
             message.outcome = reader.int32() as any;
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.revisions = longToNumber(reader.uint64());
             continue;
           }
         }
