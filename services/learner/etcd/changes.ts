@@ -3,7 +3,7 @@ import type { Access } from '../../../shared/kv/access.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
 import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Event } from '../../../shared/kv/events.ts';
+import type { Event, Run } from '../../../shared/kv/events.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -49,9 +49,10 @@ function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesRespo
 /** The newest first. */
 function* within({ state, access }: Reader, first: number, last: number, part: string): Steps<Change[]> {
   const changes: Change[] = [];
-  const add = ({ revision, key, unixMs, user }: Event, rangeEnd: Uint8Array, deleted: number): void => {
-    // The right comes first, so that not even the time of the answer depends on what a hidden key contains.
-    if (!mayRead(access, key, rangeEnd) || !textOfBytes(key).includes(part)) return;
+  // The right comes first, so that not even the time of the answer depends on what a hidden key contains.
+  const isWanted = (key: Uint8Array, rangeEnd: Uint8Array = ONE_KEY): boolean =>
+    mayRead(access, key, rangeEnd) && textOfBytes(key).includes(part);
+  const add = ({ revision, key, unixMs, user }: Event, deleted: number): void => {
     const cut = key.length > KEY_BYTES_MAX;
     changes.push({
       revision: BigInt(revision),
@@ -66,12 +67,35 @@ function* within({ state, access }: Reader, first: number, last: number, part: s
     // A compaction may have come during a pause.
     if ((from = Math.max(from, state.head.compacted)) > last) break;
     const { events, runs, upTo } = new History(state.live.events, from, last, CHANGES_MAX);
-    for (const event of events) add(event, ONE_KEY, Number(event.version === 0));
-    for (const run of runs) add(state.live.events.require(run), run.below ?? OPEN_END, run.isDeletion ? run.count : 0);
+    for (const event of events) if (isWanted(event.key)) add(event, Number(event.version === 0));
+    for (const run of runs) {
+      // A compaction during the search of the run before may have swept this one.
+      if (run.revision < state.head.compacted) break;
+      if (isWanted(run.from, run.below ?? OPEN_END))
+        add(state.live.events.require(run), run.isDeletion ? run.count : 0);
+      else if (part !== '') {
+        const event = yield* findInRun(state, run, isWanted);
+        if (event !== undefined) add(event, Number(run.isDeletion));
+      }
+    }
     from = upTo + 1;
     yield;
   }
   return changes.reverse();
+}
+
+/** The first event of a run whose key is wanted. A deletion may have a million keys, so this pauses between pieces. */
+function* findInRun(state: StoreState, run: Run, isWanted: (key: Uint8Array) => boolean): Steps<Event | undefined> {
+  const [{ revision }, end] = [run, run.sub + run.count];
+  for (let sub = run.sub; sub < end; sub += CHANGES_MAX) {
+    for (const event of state.live.events.between(
+      { revision, sub },
+      { revision, sub: Math.min(sub + CHANGES_MAX, end) },
+    ))
+      if (isWanted(event.key)) return event;
+    yield;
+  }
+  return undefined;
 }
 
 function mayRead(access: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean {

@@ -52,11 +52,14 @@ test('the newest changes come first, up to the limit, and not those that are com
   expect(await named({ last: 6n })).toEqual(['6 key-6 0']);
 });
 
-test('a large deletion is one change', async () => {
+test('a large deletion is one change, and is found by any of its keys', async () => {
   const count = SMALL_MAX + 1;
   await Promise.all(Array.from({ length: count }, (_, at) => put(`k${at}`)));
   await remove('k', 'l');
   expect(await named({ first: BigInt(count + 2) })).toEqual([`${count + 2} k0 ${count}`]);
+  // This key sorts last, so it is beyond the first thousand.
+  expect(await named({ first: BigInt(count + 2), keyPart: utf8('999') })).toEqual([`${count + 2} k999 1`]);
+  expect(await named({ first: BigInt(count + 2), keyPart: utf8('x') })).toEqual([]);
 });
 
 test('a user learns nothing of keys that they may not read: not by a search, a large deletion, or that there are more', async () => {

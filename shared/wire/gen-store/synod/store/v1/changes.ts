@@ -18,7 +18,7 @@ export interface ChangesRequest {
   /** The revisions from `first` to `last`. Of more than 10,000, the last ones are looked at. */
   first: bigint;
   last: bigint;
-  /** Only keys that contain these bytes. */
+  /** Only keys that contain these bytes. Of a deletion of more than 1,000 keys, only the first such key is named. */
   keyPart: Uint8Array;
   /** So many changes are named, and 1,000 at most. */
   limit: number;
