@@ -214,6 +214,31 @@ test('a tour takes one step for a double click on Next, all its statements hold,
   expect([...troubles, ...other.troubles]).toEqual([]);
 });
 
+test('a tour that was left can be stopped from the playground, and from the page of another tour', async () => {
+  for (const place of ['', '?tour=basic']) {
+    const { page, served, url } = await eventually('a tour has cut a learner off', cutOffInTour);
+    await page.goto(`${served.url}#/play${place}`);
+    const running = page.locator('.card', { hasText: 'this one is running' });
+    expect(served.url + (await running.getByRole('link').getAttribute('href'))).toBe(url);
+    await running.getByRole('button', { name: 'Stop and heal' }).click();
+    await running.waitFor({ state: 'detached' });
+    expect(await inForce()).toEqual([]);
+  }
+});
+
+test('a tour starts although the first task has left a fault', async () => {
+  const { page, troubles } = await openTab(browser, `${(await serve()).url}#/play`);
+  await click(page, 'Cut off acceptor 3');
+  await click(page, 'Let me play');
+  await page.getByRole('button', { name: 'Bring back acceptor 3' }).waitFor();
+  await page.getByRole('link', { name: 'A learner catches up' }).click();
+  await click(page, 'Start the tour');
+  await page.getByText('All faults in force are healed first').waitFor();
+  await click(page, 'Play');
+  await page.getByRole('heading', { name: 'Step 1' }).or(page.getByRole('alert')).waitFor();
+  expect([await page.getByRole('alert').allInnerTexts(), await inForce(), troubles]).toEqual([[], [], []]);
+});
+
 test('a console that stops in the middle of a tour heals its faults', async () => {
   const { served } = await eventually('a tour has cut a learner off', cutOffInTour);
   await served.close();

@@ -57,6 +57,8 @@ export interface Playground {
   readonly overview: Overview;
   /** Why faults cannot be injected here now, if so. */
   readonly refusal: Text | null;
+  /** The tour that is running, if one is. */
+  readonly tour: TourName | null;
   /** Members can be paused and killed. */
   readonly hasProcesses: boolean;
   readonly faults: readonly FaultLine[];

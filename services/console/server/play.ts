@@ -55,7 +55,7 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
     run: (_: Nothing, { signal }: Call) => audience.of(changes(2 * DEFAULT_TIMING.heartbeatMs, look, signal)),
   });
   return {
-    play: follow(players, () => ground.show(tour?.isRunning === true)),
+    play: follow(players, () => ground.show(tour?.isRunning === true ? tour.shown.name : null)),
     'play.start': act(NOTHING, async () => {
       requireNoTour();
       await ground.start();

@@ -19,7 +19,7 @@ import { request, useFeed } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { andMore, clock, minutes } from '../units.ts';
 import { Task } from './task.tsx';
-import { Tours } from './tour.tsx';
+import { RunningTour, Tours } from './tour.tsx';
 
 /** The user has said yes. It holds until the page is loaded again, and no link carries it. */
 let isArmed = false;
@@ -66,6 +66,7 @@ function Ground({ play }: { readonly play: Playground }): VNode {
         <p class="card" role="status">
           <State health="unknown">{said(play.refusal)}</State>
         </p>
+        {play.tour !== null && <RunningTour name={play.tour} />}
         <Tours version="refused" />
       </>
     );

@@ -59,6 +59,27 @@ export function Tours({ version }: { readonly version: unknown }): VNode {
   );
 }
 
+function StopButton(): VNode {
+  return (
+    <ActButton right="faults" onClick={() => attempt(t('Stop the tour', '停止导览'), request('tour.stop', {}))}>
+      {t('Stop and heal', '停止并修复')}
+    </ActButton>
+  );
+}
+
+/** For the pages that a running tour keeps from working: the way back to it, and the way to end it. */
+export function RunningTour({ name }: { readonly name: TourName }): VNode {
+  return (
+    <div class="card row">
+      <p>
+        {t('One tour runs at a time, and this one is running: ', '同一时间只能进行一个导览，正在进行的是：')}
+        <a href={linkTo('play', { tour: name })}>{titleOf(name)}</a>
+      </p>
+      <StopButton />
+    </div>
+  );
+}
+
 export function TourView({ name }: { readonly name: TourName }): VNode {
   const feed = useFeed('tour', {});
   return (
@@ -77,13 +98,7 @@ function Played({ name, last }: { readonly name: TourName; readonly last: Tour |
   useEffect(() => {
     if (isRunning(tour)) document.querySelector('.pl-scene:last-of-type')?.scrollIntoView({ block: 'start' });
   }, [tour?.scenes.length]);
-  if (tour === null && isRunning(last))
-    return (
-      <p class="card">
-        {t('One tour runs at a time, and this one is running: ', '同一时间只能进行一个导览，正在进行的是：')}
-        <a href={linkTo('play', { tour: last.name })}>{titleOf(last.name)}</a>
-      </p>
-    );
+  if (tour === null && isRunning(last)) return <RunningTour name={last.name} />;
   const about = tour?.title ?? offer?.about;
   return (
     <>
@@ -190,9 +205,10 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
         {tour === null && refusal === null && t('Each step waits for you.', '每一步都会等你。')}
       </div>
       <div class="row">
-        {runs && (
-          <ActButton right="faults" onClick={() => attempt(t('Stop the tour', '停止导览'), request('tour.stop', {}))}>
-            {t('Stop and heal', '停止并修复')}
+        {runs && <StopButton />}
+        {['warn', 'bad'].includes(tour?.end?.health ?? '') && (
+          <ActButton right="faults" onClick={() => attempt(t('Heal', '修复'), request('play.heal', {}))}>
+            {t('Heal everything', '全部修复')}
           </ActButton>
         )}
         {/* One button throughout, so that the keyboard's focus stays on it. */}
@@ -204,13 +220,13 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
         <Confirm
           title={t('Play this tour on the cluster?', '要在集群上进行这个导览吗？')}
           label={t('Play', '开始')}
-          run={() => request('tour.start', { name })}
+          run={() => request('play.heal', {}).then(() => request('tour.start', { name }))}
           onClose={() => setIsAsking(false)}
         >
           <p>
             {t(
-              `It writes to new logs in ${cluster} and cuts members off from one another, which all its clients will feel. The faults are healed when the tour ends, when you stop it, or soon after you leave this page.`,
-              `它会向${cluster}的新日志写入，并切断成员之间的联系，所有客户端都会受影响。导览结束、被你停止或你离开此页后不久，故障都会修复。`,
+              `All faults in force are healed first, whoever injected them. The tour then writes to new logs in ${cluster} and cuts members off from one another, which all its clients will feel. Its faults are healed when it ends, when you stop it, or soon after you leave this page.`,
+              `所有生效中的故障会先被修复，不论是谁制造的。随后导览会向${cluster}的新日志写入，并切断成员之间的联系，所有客户端都会受影响。导览结束、被你停止或你离开此页后不久，故障都会修复。`,
             )}
           </p>
         </Confirm>

@@ -5,7 +5,7 @@ import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
 import { nameOf, text } from '../../../../shared/ops/language.ts';
 import type { Who } from '../../api/overview.ts';
 import { BEATS_MAX } from '../../api/play.ts';
-import type { Beat, Hurt, Playground, TaskStep } from '../../api/play.ts';
+import type { Beat, Hurt, Playground, TaskStep, TourName } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
 import { forPage } from '../overview/draw.ts';
 import { lastKnown } from '../polled.ts';
@@ -43,8 +43,8 @@ export class Ground {
     this.#look = this.#newLook();
   }
 
-  /** `isTouring`: a tour has the cluster to itself. */
-  async show(isTouring: boolean): Promise<Playground> {
+  /** `tour`: the one that is running, and has the cluster to itself. */
+  async show(tour: TourName | null): Promise<Playground> {
     const look = this.#look;
     const { faults, unwilling, unreachable } = await look();
     const { overview } = await this.#setting.look();
@@ -56,7 +56,8 @@ export class Ground {
     const names = nameOf(...unreachable);
     return {
       overview: forPage(overview),
-      refusal: refusalOf(unwilling, isTouring),
+      refusal: refusalOf(unwilling, tour !== null),
+      tour,
       hasProcesses: this.#setting.processes !== undefined,
       faults: faults.slice(0, FAULTS_MAX),
       faultsOmitted: Math.max(0, faults.length - FAULTS_MAX),
