@@ -34,6 +34,7 @@ interface Options {
 
 /** Compiled, this file is dist/services/local/console.js. */
 const MAIN = fileURLToPath(new URL('../console/main.js', import.meta.url));
+const STORE_LOGIN = ['SYNOD_USER', 'SYNOD_PASSWORD'];
 
 export class LocalConsole {
   readonly #options: Options;
@@ -103,9 +104,10 @@ export class LocalConsole {
   #spawn({ tls, portBase }: Supervised, port: number): Child {
     const rights = `write,operate${this.#options.faults ? ',faults' : ''}`;
     const flags = ['--listen', `${HOST}:${port}`, '--port-base', String(portBase), '--allow', rights];
+    // Apart from the login to the store, the shell's variables may be meant for the roles, or for another cluster.
+    const isPassedOn = (name: string): boolean => !name.startsWith('SYNOD_') || STORE_LOGIN.includes(name);
     const env = {
-      // The shell may have variables that are meant for the roles, or for another cluster.
-      ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
+      ...Object.fromEntries(Object.entries(process.env).filter(([name]) => isPassedOn(name))),
       // Without TLS, it finds the secret as synodctl does.
       ...(tls === undefined ? {} : tlsVariables(tls as Required<TlsFiles>)),
     };

@@ -62,7 +62,7 @@ export class Spans {
 }
 
 /** The same spans, in order and with gaps between them. `sorted`: by where they begin. */
-function merged(sorted: readonly Bounds[]): readonly Bounds[] {
+export function merged(sorted: readonly Bounds[]): readonly Bounds[] {
   const spans: Bounds[] = [];
   for (const span of sorted) {
     const last = spans.at(-1);

@@ -12,6 +12,7 @@ import { clientHeader } from '../../shared/client/client.ts';
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { Harness, ROOT, built, eventually, isAlive, scratch, synodctl } from '../support/cluster.ts';
 import { send } from '../support/console-http.ts';
+import { turnLoginOn } from './users.ts';
 
 jest.setTimeout(300_000);
 
@@ -113,6 +114,25 @@ test('a killed member stays down until it is revived or the console ends, and a 
     await eventually('it goes on', () => !stateOf(3).startsWith('T'));
   } finally {
     for (const served of consoles) await served.stop();
+    await harness.stop();
+  }
+});
+
+test('the login to the store in the shell’s variables reaches the console', async () => {
+  await built();
+  const harness = await Harness.start({ proposers: 1, learners: 1 });
+  const main = join(ROOT, 'dist/services/console/main.js');
+  const served = new LocalConsole({ data: harness.folder, faults: false, say: () => undefined, main });
+  const shell = jest.replaceProperty(process, 'env', { ...process.env, SYNOD_USER: 'ann', SYNOD_PASSWORD: 'pw' });
+  try {
+    const addresses = [harness.member('learner', 1).etcd ?? ''];
+    await turnLoginOn(addresses, []);
+    served.start(harness.cluster);
+    const url = await eventually('it listens', () => served.address());
+    expect(await send(url, 'api/store.login', { body: '{"store":"default"}' })).toMatchObject({ status: 200 });
+  } finally {
+    shell.restore();
+    await served.stop();
     await harness.stop();
   }
 });

@@ -8,13 +8,12 @@ import { startTestCluster } from '../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../services/local/embedded/testing.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { formatProposalId } from '../../shared/client/proposal-id.ts';
-import { StoreClient } from '../../shared/client/store/client.ts';
 import { mergeTraces } from '../../shared/client/trace.ts';
 import { parseEndpoints } from '../../shared/ops/endpoints.ts';
 import { jsonLine } from '../../shared/ops/trace/recording.ts';
-import { AuthService, AuthUserAddRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually, scratch } from '../support/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
+import { turnLoginOn } from './users.ts';
 
 const PATIENT = { timeoutMs: HANGS_MS };
 const { path: folder, remove } = scratch();
@@ -208,6 +207,57 @@ test('rows stand still while one has the focus, also after the pointer has left,
   await eventually('the rows of the other log', async () => (await rowsOf(page))[0]?.startsWith('marker'));
 });
 
+test('the opening of a session is named, a log is found by its name, and Find says that it skips values', async () => {
+  const { slot } = await client.propose('invoices', 'quince');
+  await show('find=invoices');
+  await row(`invoices #${slot} “quince”`).waitFor();
+  await row('invoices #0 a client opens its session').waitFor();
+  expect((await rowsOf(page)).filter((each) => !each.startsWith('invoices'))).toEqual([]);
+  await find('quince');
+  await page.getByText('Values are not searched.').waitFor();
+});
+
+test('a key in the middle of a large deletion is found', async () => {
+  for (let first = 0; first < 1_100; first += 100)
+    await client.store.transaction({
+      then: Array.from({ length: 100 }, (_, at) => ({ put: `bulk/${first + at}`, value: '' })),
+    });
+  const { revision } = await client.store.transaction({ then: [{ delete: 'bulk/', prefix: true }] });
+  await show('find=bulk/777');
+  await row(`delete bulk/777 rev. ${revision}`).waitFor();
+});
+
+test('a recording shows and finds the revisions of a store, and says that it has no keys', async () => {
+  const addresses = parseEndpoints(cluster.endpoints, 'the cluster').places.map(({ address }) => address);
+  await client.store.put('before', 'x');
+  const merged = mergeTraces(addresses, { log: 'synod.machine.store.1', idle: true, values: true });
+  await merged.ready;
+  await client.store.put('recorded', 'one');
+  const { revision } = await client.store.put('recorded', 'two');
+  const lines: string[] = [];
+  let slot = Infinity;
+  const chosen: number[] = [];
+  for await (const event of merged) {
+    lines.push(jsonLine(event));
+    if (event.kind === 'revision' && event.number === revision) slot = event.first;
+    if (event.kind === 'chosen') chosen.push(event.first + event.count);
+    if (chosen.some((end) => end > slot)) break;
+  }
+  writeFileSync(join(folder, 'store-trace'), lines.join('\n'));
+  const replay = await testConsole({}, { recording: join(folder, 'store-trace') });
+  try {
+    ({ page, troubles } = await openTab(browser, `${replay.url}#/proposals`));
+    await page.getByText('It has the revisions of stores, but not their keys.').waitFor();
+    await row(`rev. ${revision - 1}`).waitFor();
+    await find(`rev ${revision}`);
+    await onlyRow(`#${slot} rev. ${revision}`);
+    await find('recorded');
+    await page.getByText('a recording has no keys: find a write by its revision').waitFor();
+  } finally {
+    await replay.close();
+  }
+});
+
 test('a recording shows its proposals one after the other', async () => {
   const addresses = parseEndpoints(cluster.endpoints, 'the cluster').places.map(({ address }) => address);
   const merged = mergeTraces(addresses, { log: 'saved', values: true });
@@ -229,6 +279,7 @@ test('a recording shows its proposals one after the other', async () => {
     const all = await rowsOf(page);
     expect(all).toContain(`saved #${slot}`);
     expect(all.length).toBeGreaterThan(1);
+    await row('saved #0 a client opens its session').waitFor();
     await page.getByRole('button', { name: 'Start' }).click();
     await rowsAre(all.slice(-1));
     await page.getByRole('button', { name: 'Step forward' }).click();
@@ -266,16 +317,7 @@ test('a write without a quorum waits; after a change of leader no row does, and 
 test('a key is named only to a user who may read it, in rows and through search', async () => {
   const { revision } = await client.store.put('secret/plan', 'x');
   await client.store.put('open/plan', 'x');
-  const admin = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, ...PATIENT });
-  const perm = { permType: 0, key: Buffer.from('open/'), rangeEnd: Buffer.from('open0') } as const;
-  for (const name of ['root', 'ann']) {
-    await admin.call(AuthService.userAdd, AuthUserAddRequest.create({ name, password: 'pw' }));
-    await admin.call(AuthService.roleAdd, { name });
-    await admin.call(AuthService.userGrantRole, { user: name, role: name });
-  }
-  await admin.call(AuthService.roleGrantPermission, { name: 'ann', perm });
-  await admin.call(AuthService.authEnable, {});
-  admin.close();
+  await turnLoginOn(cluster.stores, ['open/']);
   const ann = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints, SYNOD_USER: 'ann', SYNOD_PASSWORD: 'pw' });
   try {
     await show('');

@@ -8,7 +8,7 @@ export interface Filter {
   readonly log?: string | undefined;
   /** `acceptor` or `acceptor-2`: only proposals in which it took part, and only its lanes. */
   readonly role?: string | undefined;
-  /** A part of a key as literal text, a revision, a slot, or the id of a proposal. `rev 17` is only a revision, and `#17` only a slot. */
+  /** A part of a key or of a log's name as literal text, a revision, a slot, or the id of a proposal. `rev 17` is only a revision, and `#17` only a slot. */
   readonly find?: string | undefined;
   readonly outcome?: Outcome | undefined;
   /** The slowest first, instead of the newest. */
@@ -19,7 +19,7 @@ export interface Filter {
   readonly at?: string | undefined;
 }
 
-/** A change of a key that the console's user may read. */
+/** A change of a key that the page's user may read. */
 export interface Write {
   readonly revision: number;
   /** As in the view "Store". */

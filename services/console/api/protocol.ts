@@ -59,6 +59,14 @@ export interface Told {
   readonly quote?: string | undefined;
 }
 
+/** A user of the stores. The page names one in the header `STORE_USER_HEADER`, as `name=…&password=…` in the encoding of a form. */
+export interface StoreUser {
+  readonly name: string;
+  readonly password: string;
+}
+
+export const STORE_USER_HEADER = 'synod-store-user';
+
 export type Role = 'proposer' | 'acceptor' | 'learner';
 
 export type Nothing = Record<string, never>;

@@ -31,6 +31,8 @@ export interface KeyPage {
   readonly next?: string | undefined;
   /** Keys from this page on, with those in folders. */
   readonly total: number;
+  /** The user may read only a part of the range, and the rest is left out. */
+  readonly isLimited?: boolean;
 }
 
 export interface Search extends KeyPage {
@@ -95,6 +97,8 @@ export interface KeyFacts {
   readonly deletedAt?: number | undefined;
   /** The key at the revision that was asked for, or why there is none. */
   readonly earlier?: Version | 'absent' | 'compacted' | 'future' | undefined;
+  /** What `earlier` is compared with, if that is not the current value. */
+  readonly against?: KeyFacts['earlier'];
   readonly history: History;
 }
 
@@ -115,6 +119,9 @@ export interface Changes {
   readonly skipped: number;
 }
 
+/** Why the keys of a lease are not listed: their names do not fit into a message, or the user may not read all of them. */
+export type Unlisted = 'too-many' | 'denied';
+
 export interface LeaseRow {
   readonly id: string;
   /** Seconds. */
@@ -122,13 +129,14 @@ export interface LeaseRow {
   readonly granted: number;
   /** The first of `keyCount`. */
   readonly keys: readonly string[];
-  /** Null: too many to list. */
-  readonly keyCount: number | null;
+  readonly keyCount: number | Unlisted;
 }
 
 export interface Leases {
   readonly rows: readonly LeaseRow[];
   readonly total: number;
+  /** The user may not list all leases, so these are only those of the keys that they may read. */
+  readonly isLimited: boolean;
   readonly next?: string | undefined;
 }
 
@@ -155,6 +163,8 @@ export interface Lines {
   /** Lines are found by the keys of leases: so many of `leases` were looked at. */
   readonly examined: number;
   readonly leases: number;
+  /** As in `Leases`. */
+  readonly isLimited: boolean;
   readonly next?: string | undefined;
 }
 
@@ -171,6 +181,8 @@ export interface KeyWish extends InStore {
   readonly key: string;
   /** An earlier revision to show; 0: none. */
   readonly at: number;
+  /** The revision to compare that one with; 0: the current one. */
+  readonly against: number;
   /** Where the history begins; 0: at the current revision. */
   readonly older: number;
   /** Deletions are looked for in all revisions, and not only in the nearest. */
@@ -190,6 +202,8 @@ export interface Written {
 
 export interface StoreApi {
   readonly 'store.names': Query<Nothing, readonly string[]>;
+  /** Fails unless the store accepts the user of this request. */
+  readonly 'store.login': Query<InStore, Nothing>;
   /** The keys and folders of a folder whose names begin with `find`. */
   readonly 'store.keys': Feed<Finding, KeyPage>;
   /** The keys below a folder whose names contain `find`. */

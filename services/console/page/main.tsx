@@ -16,7 +16,7 @@ import { ProposalsView } from './proposals/view.tsx';
 import { failureOf, isFinal, signIn, useQuery } from './requests.ts';
 import { SessionContext } from './session.ts';
 import { StoreView } from './store/view.tsx';
-import { heldToken, onToken, takeFromAddress } from './token.ts';
+import { heldStoreUser, heldToken, onToken, takeFromAddress } from './token.ts';
 
 /** For the token of a link: the number of tries, and the milliseconds between two. */
 const SIGN_IN_TRIES = 3;
@@ -138,9 +138,10 @@ function Entrance(): VNode {
 
 /** With another login everything begins anew, so that nothing stays on the screen after one has signed out. */
 function App(): VNode {
-  const [token, setToken] = useState(heldToken());
-  useLayoutEffect(() => onToken(() => setToken(heldToken())), []);
-  return <Entrance key={token ?? ''} />;
+  const readLogin = (): string => JSON.stringify([heldToken(), heldStoreUser()]);
+  const [login, setLogin] = useState(readLogin());
+  useLayoutEffect(() => onToken(() => setLogin(readLogin())), []);
+  return <Entrance key={login} />;
 }
 
 /** Any site can send a browser here with a token, so one that the server does not take must leave the held one alone. */

@@ -1,10 +1,11 @@
 /** Requests to the console's server, and hooks that keep their answers. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { InputOf, NameOf, OutputOf } from '../api/index.ts';
-import type { Failure, FeedLine } from '../api/protocol.ts';
+import { STORE_USER_HEADER } from '../api/protocol.ts';
+import type { Failure, FeedLine, StoreUser } from '../api/protocol.ts';
 import { FEEDS_MAX, withConnection } from './connections.ts';
 import { t } from './language.ts';
-import { heldToken, holdToken } from './token.ts';
+import { heldStoreUser, heldToken, holdStoreUser, holdToken } from './token.ts';
 
 /** Milliseconds until a request that failed is made again: at first, and at most. */
 const AGAIN_MS = 1_000;
@@ -35,12 +36,18 @@ export function isFinal({ code }: Failure): boolean {
   return FINAL.includes(code);
 }
 
-async function post(name: string, input: unknown, signal: AbortSignal | null, token = heldToken()): Promise<Response> {
+async function post(
+  name: string,
+  input: unknown,
+  signal: AbortSignal | null,
+  { token = heldToken(), storeUser = heldStoreUser() } = {},
+): Promise<Response> {
   const headers = {
     'content-type': 'application/json',
     // By this the server knows a request that the browser has repeated.
     'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-'),
     ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+    ...(storeUser === undefined ? {} : { [STORE_USER_HEADER]: new URLSearchParams({ ...storeUser }).toString() }),
   };
   const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });
   // The console has started again, with another token.
@@ -60,7 +67,7 @@ export async function request<Name extends NameOf<'query' | 'act'>>(
 
 /** Keeps the token if the server takes it. Rejects with an error for `failureOf`. */
 export async function signIn(token: string): Promise<void> {
-  await post('session', {}, AbortSignal.timeout(SILENT_MS_MAX), token).catch((error: unknown) => {
+  await post('session', {}, AbortSignal.timeout(SILENT_MS_MAX), { token }).catch((error: unknown) => {
     const failure = failureOf(error);
     if (failure.code !== 'UNAUTHENTICATED') throw error;
     throw new RequestError({
@@ -70,6 +77,12 @@ export async function signIn(token: string): Promise<void> {
     });
   });
   holdToken(token);
+}
+
+/** Keeps the user if the store accepts it. Rejects with an error for `failureOf`. */
+export async function logInToStore(store: string, storeUser: StoreUser): Promise<void> {
+  await post('store.login', { store }, null, { storeUser });
+  holdStoreUser(storeUser);
 }
 
 /** Resolves when the server ends the feed. */

@@ -11,6 +11,7 @@ import type { Log } from '../../../shared/base/log.ts';
 import { BoundedMap } from '../../../shared/base/bounded-map.ts';
 import { errorOf, sendError } from './failure.ts';
 import { Refusal } from './guard.ts';
+import { parseStoreUser } from './login.ts';
 import type { User } from './login.ts';
 import type { AnyRoute, Call } from './route.ts';
 
@@ -83,7 +84,7 @@ export class Answers {
     const { name, route, user, request, response } = asked;
     const gone = new AbortController();
     response.once('close', () => gone.abort());
-    const call = { signal: gone.signal, who: user.name };
+    const call = { signal: gone.signal, who: user.name, storeUser: parseStoreUser(request) };
     try {
       const input = await inputOf(request, route);
       if (route.kind !== 'act' && (await hasLeft(request))) return;
@@ -117,8 +118,9 @@ export class Answers {
     return outcome;
   }
 
-  async #audited({ name, user }: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
-    const fields = { audit: true, act: name, who: user.name, input: forLog(input) };
+  async #audited({ name, user, request }: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
+    const storeUser = parseStoreUser(request)?.name;
+    const fields = { audit: true, act: name, who: user.name, storeUser, input: forLog(input) };
     this.#log.info(fields, 'an act begins');
     try {
       const output = await run();

@@ -4,7 +4,8 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { Identities } from '../../../shared/rpc/tls/identity.ts';
 import { knownAt } from '../../../shared/rpc/tls/membership.ts';
-import type { Right } from '../api/protocol.ts';
+import { STORE_USER_HEADER } from '../api/protocol.ts';
+import type { Right, StoreUser } from '../api/protocol.ts';
 import { Refusal } from './guard.ts';
 
 export interface User {
@@ -51,6 +52,14 @@ export function loginOf({ rights, token: given, users }: LoginOptions): Login {
     throw refusal("sign in with the console's token");
   };
   return { drawnToken: isDrawn ? token : undefined, userOf };
+}
+
+/** The store checks this login, not the console. */
+export function parseStoreUser({ headers }: IncomingMessage): StoreUser | undefined {
+  const given = headers[STORE_USER_HEADER];
+  if (typeof given !== 'string') return undefined;
+  const fields = new URLSearchParams(given);
+  return { name: fields.get('name') ?? '', password: fields.get('password') ?? '' };
 }
 
 function certified(socket: TLSSocket, users: CertifiedUsers): { name: string; isOperator: boolean } {

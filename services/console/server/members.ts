@@ -22,7 +22,8 @@ import { memo } from '../../../shared/process/memo.ts';
 /** Between two questions for what a diagnosis does not have. */
 const FACTS_MS = 2 * DEFAULT_TIMING.tickMs;
 
-const ID = z.int().min(1).max(65_535);
+const ID_RULE = 'must be a whole number from 1 to 65535';
+const ID = z.int(ID_RULE).min(1, ID_RULE).max(65_535, ID_RULE);
 const CONFIGURATION = z.string().max(64);
 const ADDRESS = z
   .string()

@@ -10,7 +10,7 @@ import { lister, pageOf } from './proposals/listing.ts';
 import { liveSource } from './proposals/live.ts';
 import { Names } from './proposals/names.ts';
 import { recordedSource } from './proposals/recorded.ts';
-import type { Routes, Setting } from './route.ts';
+import type { Call, Routes, Setting } from './route.ts';
 
 const TEST_LOG = 'console-test';
 const SEND_MS = DEFAULT_TIMING.roundMs;
@@ -35,8 +35,11 @@ const WHICH = z.union([
 
 export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
   const source = setting.recording === undefined ? liveSource(setting) : recordedSource(setting.recording);
-  async function* feed<T>(signal: AbortSignal, begin: (names: Names) => Promise<() => Promise<T>>): AsyncGenerator<T> {
-    const names = new Names(setting, signal);
+  async function* feed<T>(
+    { signal, storeUser }: Call,
+    begin: (names: Names) => Promise<() => Promise<T>>,
+  ): AsyncGenerator<T> {
+    const names = new Names(setting, signal, storeUser);
     try {
       yield* changes(SEND_MS, await begin(names), signal);
     } finally {
@@ -47,12 +50,12 @@ export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
     'proposals.list': {
       kind: 'feed',
       input: FILTER,
-      run: (filter, { signal }) => feed(signal, (names) => lister(source, names, filter)),
+      run: (filter, call) => feed(call, (names) => lister(source, names, filter)),
     },
     'proposals.one': {
       kind: 'feed',
       input: WHICH,
-      run: (which, { signal }) => feed(signal, (names) => Promise.resolve(() => pageOf(source, names, which))),
+      run: (which, call) => feed(call, (names) => Promise.resolve(() => pageOf(source, names, which))),
     },
     'proposals.test': { kind: 'act', right: 'write', input: z.strictObject({}), run: () => proposeTest(setting) },
   };

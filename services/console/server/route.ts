@@ -3,7 +3,7 @@ import type { ZodType } from 'zod';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Reach } from '../../../shared/ops/reach.ts';
 import type { Recording } from '../../../shared/ops/trace/recording.ts';
-import type { Act, Feed, Query, Right, Role } from '../api/protocol.ts';
+import type { Act, Feed, Query, Right, Role, StoreUser } from '../api/protocol.ts';
 import type { Look } from './overview/live.ts';
 
 /** The processes of a local cluster, which only their parent can hurt and bring back. */
@@ -41,6 +41,8 @@ export interface Call {
   readonly signal: AbortSignal;
   /** The user, for the log. */
   readonly who: string;
+  /** The user as whom the page has logged in to the stores. It takes the place of the console's own. */
+  readonly storeUser?: StoreUser | undefined;
 }
 
 type Route<Of> =

@@ -1,5 +1,7 @@
 import * as z from 'zod';
+import { SynodError } from '../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
+import type { StoreUser } from '../api/protocol.ts';
 import { DRAFT_FORMS, DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';
 import type { Call, Routes, Setting } from './route.ts';
@@ -7,36 +9,39 @@ import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
 import { followChanges } from './store/changes.ts';
 import { followKey } from './store/key.ts';
 import { followLeases, followLines, LeaseIds } from './store/leases.ts';
+import { readerFor } from './store/reader.ts';
+import type { Reader } from './store/reader.ts';
 import { SharedClients } from './store/sharing.ts';
 import { Stores, explained } from './store/stores.ts';
+import type { OpenStore } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
-/** The console names keys of up to 2,000 bytes; a byte takes up to 4 characters. */
-const part = z.string().max(8_000);
-const key = part.min(1);
+/** Only the size of a request limits the length of a key. */
+const part = z.string();
+const key = part.min(1, 'must not be empty');
 const revision = z.int().min(0);
 const store = z.string().min(1).max(200);
 const finding = z.strictObject({ store, folder: part, find: part, from: part });
-const lease = z.string().regex(/^[0-9a-f]{1,16}$/);
+const lease = z.string().regex(/^[0-9a-f]{1,16}$/, 'must be up to 16 hex digits, in lower case');
 const fromLease = z.strictObject({ store, from: lease.or(z.literal('')) });
 const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
   const [forActs, forReads] = [new Stores(setting), new Stores(setting, (lookUp) => memo(lookUp))];
-  const clients = new SharedClients((name) => forReads.open(name));
+  const clients = new SharedClients(([name, user]: [string, StoreUser | undefined]) => forReads.open(name, user));
   const ids = new LeaseIds();
 
   const feed = <Input extends InStore, Output>(
     input: z.ZodType<Input>,
-    follow: (client: StoreClient, input: Input, signal: AbortSignal) => AsyncIterable<Output>,
+    follow: (reader: Reader, input: Input, signal: AbortSignal) => AsyncIterable<Output>,
   ) => ({
     kind: 'feed' as const,
     input,
-    async *run(given: Input, { signal }: Call): AsyncGenerator<Output> {
-      const { client, release } = clients.take(given.store);
+    async *run(given: Input, { signal, storeUser }: Call): AsyncGenerator<Output> {
+      const { client, release } = clients.take([given.store, storeUser]);
       try {
-        yield* follow(await client, given, signal);
+        yield* follow(await readerFor(await client, signal), given, signal);
       } catch (error) {
         if (!signal.aborted) throw explained(error);
       } finally {
@@ -45,6 +50,18 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
     },
   });
 
+  const using = async <T>(name: string, { storeUser }: Call, run: (opened: OpenStore) => Promise<T>): Promise<T> => {
+    let opened: OpenStore | undefined;
+    try {
+      opened = await forActs.open(name, storeUser);
+      return await run(opened);
+    } catch (error) {
+      throw explained(error);
+    } finally {
+      opened?.close();
+    }
+  };
+
   const act = <Input extends InStore>(
     input: z.ZodType<Input>,
     change: (client: StoreClient, input: Input) => Promise<Written>,
@@ -52,20 +69,20 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
     kind: 'act' as const,
     right: 'write' as const,
     input,
-    async run(given: Input): Promise<Written> {
-      const client = await forActs.open(given.store);
-      try {
-        return await change(client, given);
-      } catch (error) {
-        throw explained(error);
-      } finally {
-        client.close();
-      }
-    },
+    run: (given: Input, call: Call): Promise<Written> =>
+      using(given.store, call, ({ client }) => change(client, given)),
   });
 
   return {
     'store.names': { kind: 'query', input: z.strictObject({}), run: () => forReads.names() },
+    'store.login': {
+      kind: 'query',
+      input: z.strictObject({ store }),
+      run: async (given, call) => {
+        if ((await using(given.store, call, ({ user }) => Promise.resolve(user))) !== undefined) return {};
+        throw new SynodError('FAILED_PRECONDITION', 'this store has login off, so you need no user');
+      },
+    },
     'store.keys': feed(finding, followKeys),
     'store.search': feed(finding, followSearch),
     'store.key': feed(
@@ -73,17 +90,18 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
         store,
         key,
         at: revision,
+        against: revision,
         older: revision,
         isThorough: z.boolean(),
         form: z.enum(FORMS).optional(),
       }),
-      (client, wish, signal) => followKey(client, wish, signal, setting.patienceMs),
+      ({ client }, wish, signal) => followKey(client, wish, signal, setting.patienceMs),
     ),
     'store.changes': feed(z.strictObject({ store, prefix: part }), followChanges),
-    'store.leases': feed(fromLease.extend({ lease: lease.optional() }), (client, wish, signal) =>
-      followLeases(client, wish, signal, ids),
+    'store.leases': feed(fromLease.extend({ lease: lease.optional() }), (reader, wish, signal) =>
+      followLeases(reader, wish, signal, ids),
     ),
-    'store.lines': feed(fromLease, (client, wish, signal) => followLines(client, wish, signal, ids)),
+    'store.lines': feed(fromLease, (reader, wish, signal) => followLines(reader, wish, signal, ids)),
     'store.put': act(guarded.extend({ form: z.enum(DRAFT_FORMS), text: z.string().max(DRAFT_MAX) }), putKey),
     'store.restore': act(guarded.extend({ at: revision.min(1) }), restoreKey),
     'store.delete': act(guarded, deleteKey),

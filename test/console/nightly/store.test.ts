@@ -438,7 +438,7 @@ test('a store that wants a login, refuses a user or does not answer is said to',
   await (await open('')).getByText('the console has no login').first().waitFor();
   const logins = [
     ['root:wrong', 'the store refuses the login'],
-    ['ann:secret', 'The console’s user may not read all of this.'],
+    ['ann:secret', 'Your store user may not read this.'],
     ['root:secret', 'guarded/'],
   ] as const;
   for (const [user, words] of logins) {

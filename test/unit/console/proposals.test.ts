@@ -176,6 +176,19 @@ test('commands that changed no key are folded away, and forgotten slots are a ga
   });
 });
 
+test('a search without a result blames the memory of members only if steps are missing', async () => {
+  const why = async (second: number): Promise<string | undefined> =>
+    (await listingOf(remembering(stepsOf([...command(0, 1), ...command(second, 1)])), { find: 'pear' })).empty?.told.en;
+  expect(await why(1)).toContain('Values are not searched.');
+  expect(await why(1)).not.toContain('Members keep only');
+  expect(await why(5)).toContain('Members keep only');
+});
+
+test('a recording of a store without revisions says that it lacks them', async () => {
+  const drafts = write(0).map(([ms, member, kind, fields]): Draft => [ms, member, kind, { ...fields, log: STORE }]);
+  expect((await listingOf(recorded(drafts))).coverage.told.en).toContain('neither the revisions nor the keys');
+});
+
 test('a slot and a revision are found in the words in which the page names them', async () => {
   const source = remembering(stepsOf([...command(0, 1), ...command(10, 1)]));
   for (const find of ['#10', 'slot 10', 'Slot #10', '槽位 10'])

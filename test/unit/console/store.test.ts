@@ -205,7 +205,12 @@ test.each([
     return Promise.resolve({ ...lease, count: 9n, kvs: Array<KeyValue>(Number(limit)).fill(KV) });
   };
   const all = { of: () => Promise.resolve(BigUint64Array.of(1n)) };
-  const feed = followLines({ ask } as never, { store: 'a', from: '' }, new AbortController().signal, all as never);
+  const feed = followLines(
+    { client: { ask } } as never,
+    { store: 'a', from: '' },
+    new AbortController().signal,
+    all as never,
+  );
   const { value } = (await feed[Symbol.asyncIterator]().next()) as { value: Lines };
   expect(value.rows.map(({ length, places }) => [length, places.length])).toEqual([[9, shownPlaces]]);
 });

@@ -59,7 +59,7 @@ export function Filters({ logs = [], members = [] }: Partial<Pick<Listing, 'logs
           key={params['find']}
           type="search"
           maxLength={1_024}
-          placeholder={t('key, rev 17, #slot or id', '键、rev 17、#槽位或 id')}
+          placeholder={t('key, log, rev 17, #slot, id', '键、日志、rev 17、#槽位或 id')}
           defaultValue={params['find'] ?? ''}
           onChange={({ currentTarget }) => set({ find: currentTarget.value.trim(), at: undefined })}
         />

@@ -11,6 +11,7 @@ import { Quote } from '../parts/quote.tsx';
 import { Says, Shape, State } from '../parts/state.tsx';
 import { useFeed, useKept } from '../requests.ts';
 import { useSession } from '../session.ts';
+import { StoreLogin } from '../store/login.tsx';
 import { revisionIn } from '../store/place.ts';
 import { clock, count, duration } from '../units.ts';
 import { Filters, TestButton, Transport } from './controls.tsx';
@@ -42,7 +43,8 @@ function AllProposals(): VNode {
   const { params } = useAddress();
   const filter = filterOf(params);
   const { value, failure } = useFeed('proposals.list', filter);
-  const query = useSession().source === 'cluster' && filter.at === undefined ? JSON.stringify(filter) : undefined;
+  const isCluster = useSession().source === 'cluster';
+  const query = isCluster && filter.at === undefined ? JSON.stringify(filter) : undefined;
   const kept = useKept(value && { value, query });
   // The rows of another filter must not stand in for those that cannot be had.
   const listing = failure === undefined ? kept?.value : value;
@@ -57,6 +59,7 @@ function AllProposals(): VNode {
             </>
           )}
         </p>
+        {isCluster && <StoreLogin store={DEFAULT_STORE} />}
         <Transport places={value?.places} />
       </div>
       <Filters logs={listing?.logs ?? []} members={listing?.members ?? []} />

@@ -32,9 +32,10 @@ export function KeyCard(): VNode {
   const place = usePlace();
   const { store, key, params } = place;
   const [at, older] = [revisionIn(params['rev']), revisionIn(params['older'])];
+  const against = at === 0 ? 0 : revisionIn(params['against']);
   const form = FORMS.find((each) => each === params['as']);
   const isThorough = params['thorough'] !== undefined;
-  const { value, failure } = useFeed('store.key', { store, key, at, older, form, isThorough });
+  const { value, failure } = useFeed('store.key', { store, key, at, against, older, form, isThorough });
   // The card stays while another form or revision is on its way, and with it the focus and a draft.
   const kept = useKept(value);
   const { edit, ...editing } = useEdit(store, key);
@@ -102,18 +103,38 @@ function Tools({ facts, place: { key, params }, onDo, onEdit }: ToolsProps): VNo
   );
 }
 
+/** The revision of the deletion that is shown, if one is: the one chosen in the history, or the key's last change. */
+function shownDeletion({ history, deletedAt, earlier }: KeyFacts, at: number): number | undefined {
+  if (earlier === undefined) return deletedAt;
+  const isDeletion = earlier === 'absent' && history.rows.some(({ revision }) => revision === at);
+  return isDeletion ? at : undefined;
+}
+
+function ProposalLink({ store, revision }: { readonly store: string; readonly revision: number }): VNode {
+  return (
+    <a href={linkTo('proposals', { store, rev: String(revision) })}>{t('how it was chosen', '它是如何被选定的')}</a>
+  );
+}
+
+/** Why a revision has no value. */
+function missingText(why: 'absent' | 'compacted' | 'future', at: number): string {
+  return {
+    absent: t(`The key did not exist at revision ${at}.`, `在修订号 ${at} 时这个键不存在。`),
+    compacted: t(`Revision ${at} is compacted: it cannot be read any more.`, `修订号 ${at} 已被压缩，无法再读取。`),
+    future: t(`The store has not reached revision ${at}.`, `存储尚未到达修订号 ${at}。`),
+  }[why];
+}
+
 /** What stands in the way of showing the key, or sets it apart from the current one. */
-function noteOf({ present, earlier, deletedAt }: KeyFacts, at: number): string | undefined {
-  if (typeof earlier === 'string')
-    return {
-      absent: t(`The key did not exist at revision ${at}.`, `在修订号 ${at} 时这个键不存在。`),
-      compacted: t(`Revision ${at} is compacted: it cannot be read any more.`, `修订号 ${at} 已被压缩，无法再读取。`),
-      future: t(`The store has not reached revision ${at}.`, `存储尚未到达修订号 ${at}。`),
-    }[earlier];
+function noteOf(facts: KeyFacts, at: number): string | undefined {
+  const { present, earlier } = facts;
+  const deletion = shownDeletion(facts, at);
+  if (deletion === undefined && typeof earlier === 'string') return missingText(earlier, at);
+  const deletedAt = deletion ?? facts.deletedAt;
   if (deletedAt !== undefined)
     return t(`This key was deleted at revision ${deletedAt}.`, `这个键已在修订号 ${deletedAt} 被删除。`);
   if (present === undefined) return t('There is no such key.', '没有这个键。');
-  if (earlier === undefined || earlier.revision === present.revision) return undefined;
+  if (typeof earlier !== 'object' || earlier.revision === present.revision) return undefined;
   return t(
     `This is an earlier value. The current one has revision ${present.revision}.`,
     `这是较早的值。当前值的修订号是 ${present.revision}。`,
@@ -122,11 +143,18 @@ function noteOf({ present, earlier, deletedAt }: KeyFacts, at: number): string |
 
 function Contents({ facts, place }: Shown): VNode {
   const { present, earlier = present } = facts;
-  const note = noteOf(facts, revisionIn(place.params['rev']));
+  const at = revisionIn(place.params['rev']);
+  const [note, deletion] = [noteOf(facts, at), shownDeletion(facts, at)];
   const names = { kubernetes: 'Kubernetes', json: 'JSON', text: t('Text', '文本'), hex: t('Hex', '十六进制') };
   return (
     <>
       {note !== undefined && <p class="store-note">{note}</p>}
+      {deletion !== undefined && (
+        <p>
+          {t('The deletion: ', '这次删除：')}
+          <ProposalLink store={place.store} revision={deletion} />
+        </p>
+      )}
       {typeof earlier === 'object' && (
         <>
           <About version={earlier} place={place} />
@@ -143,15 +171,49 @@ function Contents({ facts, place }: Shown): VNode {
               </button>
             ))}
           </div>
-          {present !== undefined && present.revision !== earlier.revision && (
+          {present?.revision !== earlier.revision && (
             <>
-              <Between from={earlier} to={present} />
+              <Comparison facts={facts} place={place} version={earlier} />
               <p class="hint">{t(`The value of revision ${earlier.revision}:`, `修订号 ${earlier.revision} 的值：`)}</p>
             </>
           )}
           <Value version={earlier} />
         </>
       )}
+    </>
+  );
+}
+
+/** The difference between an earlier version and the current one, or another one that the user chooses from the history. */
+function Comparison({ facts, place, version }: Shown & { readonly version: Version }): VNode {
+  const { present, against = present, history } = facts;
+  const chosen = place.params['against'] ?? '';
+  const options = new Map([['', present === undefined ? t('nothing', '无') : t('the current value', '当前值')]]);
+  const offer = (at: string, revision: number | string): unknown =>
+    options.set(at, t(`revision ${revision}`, `修订号 ${revision}`));
+  // The chosen version may be on another page of the history.
+  if (chosen !== '') offer(chosen, typeof against === 'object' ? against.revision : chosen);
+  for (const row of history.rows)
+    if (row.version > 0 && row.at > 0 && row.revision !== version.revision) offer(String(row.at), row.revision);
+  return (
+    <>
+      <label>
+        {t('Compare with', '比较对象')}{' '}
+        <select value={chosen} onChange={({ currentTarget }) => place.set({ against: currentTarget.value })}>
+          {[...options].map(([value, words]) => (
+            <option key={value} value={value}>
+              {words}
+            </option>
+          ))}
+        </select>
+      </label>
+      {typeof against === 'string' && <p class="store-note">{missingText(against, revisionIn(chosen))}</p>}
+      {typeof against === 'object' &&
+        (against.revision < version.revision ? (
+          <Between from={against} to={version} />
+        ) : (
+          <Between from={version} to={against} />
+        ))}
     </>
   );
 }
@@ -188,12 +250,7 @@ function About({ version, place }: { readonly version: Version; readonly place: 
         </a>
       ),
     ],
-    [
-      t('Consensus', '共识'),
-      <a key="way" href={linkTo('proposals', { store: place.store, rev: String(version.revision) })}>
-        {t('how it was chosen', '它是如何被选定的')}
-      </a>,
-    ],
+    [t('Consensus', '共识'), <ProposalLink key="way" store={place.store} revision={version.revision} />],
   ] as const;
   return (
     <dl class="store-about">
@@ -207,8 +264,9 @@ function About({ version, place }: { readonly version: Version; readonly place: 
   );
 }
 
-function Revisions({ facts: { history, present, earlier = present }, place: { params } }: Shown): VNode {
-  const shown = typeof earlier === 'object' ? earlier.revision : undefined;
+function Revisions({ facts, place: { params } }: Shown): VNode {
+  const { history, present, earlier = present } = facts;
+  const shown = typeof earlier === 'object' ? earlier.revision : shownDeletion(facts, revisionIn(params['rev']));
   const oldest = history.rows.at(-1)?.revision ?? 0;
   const isFirst = history.rows.at(-1)?.version === 1 && history.before !== 'more';
   const ends: Readonly<Record<History['before'], VNode | string>> = {
@@ -236,7 +294,7 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
         {history.rows.map(({ revision, version, at, author }) => (
           <li key={revision}>
             <a
-              href={linkTo('store', { ...params, rev: at === 0 ? undefined : String(at) })}
+              href={linkTo('store', { ...params, against: undefined, rev: at === 0 ? undefined : String(at) })}
               aria-current={revision === shown ? 'true' : undefined}
             >
               <b>{t(`rev. ${revision}`, `修订号 ${revision}`)}</b>{' '}
@@ -302,7 +360,7 @@ function Restore({ place, present, earlier, at, onClose }: Asking & Extract<Doin
   const restore = async (): Promise<void> => {
     await guarded(request('store.restore', { store, key, seen: present?.revision ?? 0, at }));
     // Once the dialog is gone, the address may be that of another key or view.
-    if (name.current !== null) set({ rev: undefined, older: undefined });
+    if (name.current !== null) set({ rev: undefined, against: undefined, older: undefined });
   };
   return (
     <Confirm

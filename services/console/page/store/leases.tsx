@@ -30,7 +30,7 @@ export function Leases(): VNode {
   return (
     <Card title={t('Leases', '租约')} hint={hint}>
       <Answer loaded={loaded}>
-        {({ rows, total, next }) => (
+        {({ rows, total, isLimited, next }) => (
           <>
             {named === undefined ? (
               <Pager next={next}>{counted(total, 'lease', '个租约')}</Pager>
@@ -39,6 +39,7 @@ export function Leases(): VNode {
                 <a href={linkIn(params, { tab: 'leases' })}>{t('← All leases', '← 所有租约')}</a>
               </p>
             )}
+            {isLimited && <Limited />}
             {rows.length === 0 && (
               <p class="empty">
                 {named === undefined
@@ -94,12 +95,23 @@ export function Leases(): VNode {
   );
 }
 
+function Limited(): VNode {
+  return (
+    <p class="hint">
+      {t('Only the leases of keys that your user may read are shown.', '只显示你的用户有权读取的键所属的租约。')}
+    </p>
+  );
+}
+
 function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly params: Params }): VNode {
-  const more = (lease.keyCount ?? 0) - lease.keys.length;
+  const more = typeof lease.keyCount === 'number' ? lease.keyCount - lease.keys.length : 0;
   return (
     <div class="store-attached">
       {lease.keyCount === 0 && <span class="muted">{t('no keys', '没有键')}</span>}
-      {lease.keyCount === null && <span class="muted">{t('too many keys to list', '键太多，无法列出')}</span>}
+      {lease.keyCount === 'too-many' && <span class="muted">{t('too many keys to list', '键太多，无法列出')}</span>}
+      {lease.keyCount === 'denied' && (
+        <span class="muted">{t('has keys that your user may not read', '含有你的用户无权读取的键')}</span>
+      )}
       {lease.keys.map((key) => (
         <a key={key} class="mono store-name" href={linkIn(params, { key })}>
           <KeyName name={key} />
@@ -120,7 +132,7 @@ export function Lines(): VNode {
   return (
     <Card title={t('Locks and elections', '锁与选举')} hint={hint}>
       <Answer loaded={loaded}>
-        {({ rows, examined, leases, next }) => (
+        {({ rows, examined, leases, isLimited, next }) => (
           <>
             <Pager next={next}>
               {t(
@@ -128,6 +140,7 @@ export function Lines(): VNode {
                 `已查 ${count(examined)} / ${count(leases)} 个租约的键，找到 ${rows.length} 个`,
               )}
             </Pager>
+            {isLimited && <Limited />}
             {rows.length === 0 && (
               <p class="empty">
                 {t(

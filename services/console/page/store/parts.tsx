@@ -24,8 +24,8 @@ export function Answer<T>({
   const refusals: Readonly<Record<string, string>> = {
     UNAUTHENTICATED: t('The store wants a valid login.', '存储要求有效的登录。'),
     PERMISSION_DENIED: t(
-      'The console’s user may not read all of this. Search for a prefix that it may read.',
-      '控制台的用户无权读取全部内容。请搜索它有权读取的前缀。',
+      'Your store user may not read this. Log in as another user, or search for a prefix that yours may read.',
+      '你的存储用户无权读取此内容。请以其他用户登录，或搜索你有权读取的前缀。',
     ),
   };
   const other = isUnreachable

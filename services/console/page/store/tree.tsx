@@ -88,7 +88,6 @@ function Finder({ place: { folder, find, params, set } }: { readonly place: Plac
         aria-label={t('Search in this folder', '在此目录中搜索')}
         placeholder={t('Search in this folder', '在此目录中搜索')}
         spellcheck={false}
-        maxLength={2_000}
         value={field.text}
         onInput={(event) => field.onText(event.currentTarget.value)}
       />
@@ -100,7 +99,7 @@ function Finder({ place: { folder, find, params, set } }: { readonly place: Plac
 function Listed({ page, place }: { readonly page: KeyPage; readonly place: Place }): VNode {
   const { folder, find, from } = place;
   const none =
-    folder + find + from === ''
+    folder + find + from === '' && page.isLimited !== true
       ? t('The store is empty. Try: synodctl kv put greeting hello', '存储是空的。试试：synodctl kv put greeting hello')
       : t('No key has this prefix.', '没有键具有此前缀。');
   return (
@@ -109,6 +108,7 @@ function Listed({ page, place }: { readonly page: KeyPage; readonly place: Place
         {counted(page.total, 'key', '个键')}
         {from !== '' && t(' from this page on', '（从本页起）')}
       </Pager>
+      <Limited page={page} />
       {page.rows.length === 0 ? <p class="empty">{none}</p> : <Rows rows={page.rows} place={place} />}
     </>
   );
@@ -133,9 +133,15 @@ function Found({ search, place }: { readonly search: Search; readonly place: Pla
         {isRunning && ' …'}
       </Pager>
       <progress class="store-bar" aria-label={t('Keys searched', '已搜索的键')} value={examined} max={total || 1} />
+      <Limited page={search} />
       {rows.length === 0 ? <p class="empty">{none}</p> : <Rows rows={rows} place={place} />}
     </>
   );
+}
+
+function Limited({ page }: { readonly page: KeyPage }): VNode | null {
+  if (page.isLimited !== true) return null;
+  return <p class="hint">{t('Only keys that your user may read are shown.', '只显示你的用户有权读取的键。')}</p>;
 }
 
 function Rows({ rows, place }: { readonly rows: readonly KeyRow[]; readonly place: Place }): VNode {

@@ -8,6 +8,7 @@ import { NewKey } from './edit.tsx';
 import { useFocus } from './focus.ts';
 import { KeyCard } from './key.tsx';
 import { Leases, Lines } from './leases.tsx';
+import { StoreLogin } from './login.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Tree } from './tree.tsx';
 
@@ -24,6 +25,7 @@ export function StoreView(): VNode {
       <div class="store-head">
         <h1>{t('Store', '存储')}</h1>
         <StoreChoice store={store} />
+        <StoreLogin store={store} />
         <nav class="store-tabs" aria-label={t('Parts of the store', '存储的各部分')}>
           {tabs.map(([name, title]) => (
             <a

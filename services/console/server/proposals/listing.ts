@@ -29,6 +29,15 @@ const FORGETFUL = text(
   '成员只保留最近的步骤，重启后全部清空。',
 );
 
+const SEARCHED_LIVE = text(
+  'Values are not searched. Keys are, if your user may read them, in the last 10,000 revisions that are not compacted.',
+  '不搜索值。键只在最近 10,000 个未压缩的修订号中搜索，且你的用户须有权读取。',
+);
+const SEARCHED_RECORDED = text(
+  'Values are not searched, and a recording has no keys: find a write by its revision (rev 17) or slot (#17).',
+  '不搜索值，记录中也没有键：请按修订号（rev 17）或槽位（#17）查找写入。',
+);
+
 export async function pageOf(source: Source, names: Names, which: Which): Promise<Proposal | { gone: Text }> {
   const look = await source.look();
   const { revision, log } = 'key' in which ? {} : { revision: which.revision, log: await names.logOf(which.store) };
@@ -36,14 +45,14 @@ export async function pageOf(source: Source, names: Names, which: Which): Promis
     'key' in which
       ? storyAt(look, which.key)
       : look.stories.find((each) => each.log === log && hasRevision(each, which.revision));
-  if (story === undefined) return { gone: goneOf(which, log) };
+  if (story === undefined) return { gone: goneOf(which, source.isLive, log) };
   source.keep([...story.steps, ...story.promises()].filter(({ kind }) => kind !== 'proposed'));
   const named = await names.of([story], () => ({ revision, limit: CHANGES_MAX }));
   const proposal = proposalOf(story, named.get(story), look.members);
   return { ...proposal, troubles: [...names.troubles.values()] };
 }
 
-function goneOf(which: Which, log?: string): Text {
+function goneOf(which: Which, isLive: boolean, log?: string): Text {
   if ('key' in which && /^\w+-waiting@/.test(which.key))
     return text(
       'That proposer reports no waiting proposals in this log any more.',
@@ -54,6 +63,8 @@ function goneOf(which: Which, log?: string): Text {
     'key' in which
       ? text('this proposal', '这个提案')
       : text(`revision ${which.revision}`, `修订号 ${which.revision} `);
+  if (!isLive)
+    return text(`The way of ${what.en} is not known from this recording.`, `${what.zh}的路径无法从这份记录得知。`);
   return text(
     `The way of ${what.en} is not known: the members that answer do not remember it. ${FORGETFUL.en}`,
     `${what.zh}的路径已无从得知：有应答的成员都不记得它。${FORGETFUL.zh}`,
@@ -97,6 +108,10 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
     const next = slowest ? undefined : matching[ROWS_MAX];
     const withGaps = past.slice(next === undefined ? 0 : past.indexOf(next) + 1).reverse();
     const rowsOf = (story: Story): Row[] => (isFolded(story) ? [] : [rowOf(story, named.get(story), role)]);
+    const gone =
+      filter.at !== undefined && here === undefined
+        ? { isIdle: false, told: goneOf({ key: filter.at }, source.isLive) }
+        : undefined;
     return {
       rows: hasGaps ? withGaps.flatMap((story) => [...rowsOf(story), ...gapBelow(story)]) : shown.flatMap(rowsOf),
       folded: past.filter(isFolded).length,
@@ -121,8 +136,7 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
         .map((each) => ({ log: each, name: logNameOf(each) })),
       members: inOrder(look.members).map((member) => ({ role: roleOf(member), id: member.id })),
       coverage: look.coverage,
-      empty:
-        shown.length > 0 ? undefined : emptyOf(filter, source.isLive, filter.at !== undefined && here === undefined),
+      empty: shown.length > 0 ? undefined : (gone ?? emptyOf(filter, source.isLive, inLog)),
     };
   };
 }
@@ -166,20 +180,17 @@ function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs:
   return notices.slice(-NOTICES_MAX).reverse();
 }
 
-function emptyOf({ log, role, find, outcome, at = '' }: Filter, isLive: boolean, isGone: boolean): Listing['empty'] {
-  if (isGone) return { isIdle: false, told: goneOf({ key: at }) };
-  if (!isLive) return { isIdle: false, told: text('The recording has no such proposal.', '记录中没有这样的提案。') };
-  if ((log ?? role ?? find ?? outcome) === undefined)
+/** `stories`: all that were searched. Members are blamed for forgetting only if steps are really missing. */
+function emptyOf({ log, role, find, outcome }: Filter, isLive: boolean, stories: readonly Story[]): Listing['empty'] {
+  if (isLive && (log ?? role ?? find ?? outcome) === undefined)
     return { isIdle: true, told: text('The members that answer remember no write.', '有应答的成员不记得任何写入。') };
-  const keys =
-    find === undefined
-      ? text('')
-      : text(' Keys are searched in the last 10,000 revisions.', '键只在最近 10,000 个修订号中搜索。');
-  return {
-    isIdle: false,
-    told: text(
-      `No recent proposal matches. ${FORGETFUL.en}${keys.en}`,
-      `近期的提案中没有符合条件的。${FORGETFUL.zh}${keys.zh}`,
-    ),
-  };
+  const hasGaps = stories.length === 0 || stories.some(({ gapFrom }) => gapFrom !== undefined);
+  const parts = [
+    isLive
+      ? text('No recent proposal matches.', '近期的提案中没有符合条件的。')
+      : text('Nothing in the recording matches.', '记录中没有符合条件的内容。'),
+    ...(find === undefined ? [] : [isLive ? SEARCHED_LIVE : SEARCHED_RECORDED]),
+    ...(isLive && hasGaps ? [FORGETFUL] : []),
+  ];
+  return { isIdle: false, told: text(parts.map(({ en }) => en).join(' '), parts.map(({ zh }) => zh).join('')) };
 }

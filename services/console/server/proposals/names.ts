@@ -1,5 +1,5 @@
 /**
- * What stories are about, asked for when a page shows them. A store names its keys, and only those that the console's user may read.
+ * What stories are about, asked for when a page shows them. A store names its keys, and only those that the page's user may read.
  * A learner reads the value of any other log. One for each feed.
  */
 import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
@@ -9,8 +9,8 @@ import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { clientHeader } from '../../../../shared/client/client.ts';
 import { connect } from '../../../../shared/client/index.ts';
 import type { SynodClient } from '../../../../shared/client/index.ts';
+import type { EntryKind } from '../../../../shared/client/types.ts';
 import { formatProposalId, parseProposalId } from '../../../../shared/client/proposal-id.ts';
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
 import { quoted, text } from '../../../../shared/ops/language.ts';
@@ -20,12 +20,13 @@ import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/s
 import type { ChangesResponse } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
 import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Row } from '../../api/proposals.ts';
-import type { Text, Told } from '../../api/protocol.ts';
+import type { StoreUser, Text, Told } from '../../api/protocol.ts';
 import type { Setting } from '../route.ts';
 import { keyText } from '../store/bytes.ts';
 import { Stores, explained } from '../store/stores.ts';
+import type { OpenStore } from '../store/stores.ts';
 import type { Story } from './stories.ts';
-import { beforeQuote, placeOf, valueText } from './words.ts';
+import { OPENS_SESSION, beforeQuote, placeOf, valueText } from './words.ts';
 
 export interface Named {
   readonly what?: Text;
@@ -42,20 +43,27 @@ export interface Focus {
   readonly limit: number;
 }
 
+type NamedStore = OpenStore & { readonly name: string };
 type Revisions = NonNullable<Story['revisions']>;
+
+const WITHOUT_VALUE: Partial<Record<EntryKind, Text>> = { 'no-op': text('no-op', '空操作'), session: OPENS_SESSION };
 
 export class Names {
   /** By log: why its store gave no answer the last time. */
   readonly troubles = new Map<string, Told>();
   readonly #setting: Setting;
   readonly #signal: AbortSignal;
-  readonly #stores = new Map<string, Promise<{ name: string; client: StoreClient }>>();
+  readonly #user: StoreUser | undefined;
+  readonly #stores = new Map<string, Promise<NamedStore>>();
   readonly #values = new BoundedMap<string, Named>(CHANGES_MAX);
+  /** The changes that a search has found are asked for once, because the store may read a million deleted keys for one. */
+  readonly #matches = new BoundedMap<string, Named>(CHANGES_MAX);
   /** By log: the revisions that have the key which is searched for, up to a revision. */
   readonly #found = new Map<string, { upTo: number; readonly revisions: number[] }>();
   #learners: Promise<SynodClient> | undefined;
 
-  constructor(setting: Setting, signal: AbortSignal) {
+  constructor(setting: Setting, signal: AbortSignal, user?: StoreUser) {
+    this.#user = user;
     this.#setting = setting;
     this.#signal = signal;
   }
@@ -82,6 +90,7 @@ export class Names {
 
   /** The revisions of a store at which a key with this part was changed. Each call looks only at those that are new. */
   async search(log: string, { first, last }: Revisions, keyPart: string): Promise<readonly number[]> {
+    if (this.#setting.recording !== undefined) return [];
     const found = this.#found.getOrInsert(log, { upTo: first - 1, revisions: [] });
     if (found.upTo >= last) return found.revisions;
     const answer = await this.#changes(log, { first: found.upTo + 1, last }, { keyPart, limit: CHANGES_MAX });
@@ -111,6 +120,9 @@ export class Names {
   async #writes({ log, revisions }: Story, focus: Focus): Promise<Named> {
     if (revisions === undefined) return {};
     const { first, last } = focus.revision === undefined ? revisions : { first: focus.revision, last: focus.revision };
+    const asked = JSON.stringify([log, first, last, focus]);
+    const known = this.#matches.get(asked);
+    if (known !== undefined) return known;
     const answer = await this.#changes(log, { first, last }, focus);
     if (answer === undefined || answer.revision < last) return {};
     const list = answer.changes.map(({ revision, key, cut, deleted }) => ({
@@ -119,8 +131,11 @@ export class Names {
       isCut: cut,
       deleted,
     }));
-    if (list.length > 0) return { writes: { store: answer.store, list, hasMore: answer.more } };
-    return { why: answer.compacted > first ? text('compacted', '已压缩') : text('no right to read', '无权读取') };
+    if (list.length === 0)
+      return { why: answer.compacted > first ? text('compacted', '已压缩') : text('no right to read', '无权读取') };
+    const named = { writes: { store: answer.store, list, hasMore: answer.more } };
+    if (focus.keyPart !== undefined) this.#matches.set(asked, named);
+    return named;
   }
 
   async #changes(
@@ -133,7 +148,7 @@ export class Names {
     const signal = this.#limited();
     try {
       const store = await untilInterrupted(opened, signal);
-      if (store === undefined) throw new SynodError('DEADLINE_EXCEEDED', 'its address is not found in time');
+      if (store === undefined) throw new SynodError('DEADLINE_EXCEEDED', 'it cannot be opened in time');
       const request = { first: BigInt(first), last: BigInt(last), keyPart: Buffer.from(keyPart), limit };
       const answer = await store.client.call(ChangesServiceService.changes, request, { signal, repeatable: true });
       this.troubles.delete(log);
@@ -144,9 +159,10 @@ export class Names {
       this.troubles.set(log, {
         health: 'warn',
         text: beforeQuote(`the keys of ${en} cannot be named`, `无法列出${zh}的键`),
-        quote: quoted(messageOf(explained(error))),
+        quote: quoted(signal.aborted ? 'the store does not answer in time' : messageOf(explained(error))),
       });
-      this.#drop(log);
+      // A store that is only slow keeps its client, because a new one would have to log in again.
+      if (!signal.aborted) this.#drop(log);
       return undefined;
     }
   }
@@ -158,9 +174,7 @@ export class Names {
     try {
       const [entry] = (await (await this.#client()).read(log, options)).entries;
       if (entry === undefined) return {};
-      const what = { 'no-op': text('no-op', '空操作'), 'open-session': text('opens a session', '打开会话') }[
-        entry.kind as string
-      ];
+      const what = WITHOUT_VALUE[entry.kind];
       this.#values.set(
         key,
         what === undefined ? { what: valueText(entry.value), id: formatProposalId(entry) } : { what },
@@ -172,10 +186,10 @@ export class Names {
     return this.#values.get(key) ?? {};
   }
 
-  async #open(log: string): Promise<{ name: string; client: StoreClient }> {
+  async #open(log: string): Promise<NamedStore> {
     const entry = await this.#entry(({ number }) => log === `${STORE_LOG_PREFIX}${number}`);
     if (entry === undefined) throw new SynodError('NOT_FOUND', 'it has been deleted');
-    return { name: entry.name, client: await new Stores(this.#setting).open(entry.name) };
+    return { name: entry.name, ...(await new Stores(this.#setting).open(entry.name, this.#user)) };
   }
 
   async #entry(isIt: (entry: StoreEntry) => boolean): Promise<StoreEntry | undefined> {

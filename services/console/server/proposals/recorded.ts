@@ -2,10 +2,12 @@
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { TraceMerger, memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced } from '../../../../shared/client/trace.ts';
+import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { text } from '../../../../shared/ops/language.ts';
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import { isUsersLog } from '../../../../shared/trace/recent.ts';
+import type { Text } from '../../api/protocol.ts';
 import type { Source } from './source.ts';
 import { join } from './stories.ts';
 import type { Seen } from './stories.ts';
@@ -22,7 +24,11 @@ export function recordedSource({ events, remarks, dropped, skipped }: Recording)
     dropped + skipped === 0
       ? text('')
       : text(` ${missing} more are missing or left out.`, `另有 ${missing} 个缺失或被略去。`);
-  const told = text(`A recording of ${all} events.${rest.en}`, `一份记录，含 ${all} 个事件。${rest.zh}`);
+  const lacks = lackingIn(events);
+  const told = text(
+    `A recording of ${all} events.${rest.en}${lacks.en}`,
+    `一份记录，含 ${all} 个事件。${rest.zh}${lacks.zh}`,
+  );
   const members = new Map(
     events.map(({ member }) => [memberShort(member), { ...member, isAnswering: true, sinceMs: 0 }]),
   );
@@ -35,14 +41,26 @@ export function recordedSource({ events, remarks, dropped, skipped }: Recording)
   return { isLive: false, look: () => look, keep: () => undefined };
 }
 
+function lackingIn(events: readonly Traced[]): Text {
+  if (!events.some(({ log }) => isStoreLog(log))) return text('');
+  return events.some(({ kind }) => kind === 'revision')
+    ? text(' It has the revisions of stores, but not their keys.', '其中有存储的修订号，但没有键。')
+    : text(' It has neither the revisions nor the keys of stores.', '其中既没有存储的修订号，也没有键。');
+}
+
 /** An event that ends a step finds the one that began it by what both name. Also returns what still waits at the end. */
 function stepsOf(events: readonly Traced[]): [steps: Seen[], waiting: Seen[]] {
   const begun = new Map<string, Traced>();
   const steps: Seen[] = [];
   /** By log: the first Accept since a slot was chosen. */
   const open = new Map<string, Traced>();
+  const withRevisions = new Set(events.flatMap(({ kind, log }) => (kind === 'revision' ? [log] : [])));
   for (const event of events) {
     const { kind, log, first = 0, count } = event;
+    // As in a member's memory, a store's own report of each command takes the place of the learner's report of a whole batch.
+    if (kind === 'applied' && withRevisions.has(log)) continue;
+    if (event.kind === 'revision')
+      steps.push({ ...event, kind: 'applied', ms: 0, revision: event.number, revisions: event.revisions ?? 0 });
     const what = event.kind === 'sent' ? event.message : kind;
     const [role, name] = nameOf(what, event) ?? [];
     const key = `${memberShort(event.member)} ${log} ${name ?? ''}`;
@@ -50,7 +68,8 @@ function stepsOf(events: readonly Traced[]): [steps: Seen[], waiting: Seen[]] {
     const start = role === 'ends' ? begun.get(key) : undefined;
     if (start !== undefined) begun.delete(key);
     const ms = start === undefined ? 0 : event.atMs - start.atMs;
-    if (AS_THEY_ARE.has(kind)) steps.push(stepOf({ ...event, value: start?.value }, ms));
+    if (AS_THEY_ARE.has(kind))
+      steps.push({ ...stepOf({ ...event, value: start?.value }, ms), opensSession: start?.word === 'session' });
     else if (start !== undefined) steps.push(stepOf({ ...start, wallMs: event.wallMs }, ms));
     if (what === 'accept' && !open.has(log)) open.set(log, event);
     if ((kind === 'chosen' || kind === 'learned') && first + count > Number(open.get(log)?.first)) open.delete(log);

@@ -1,5 +1,6 @@
-/** Which stories a search finds: by a part of a key, a revision, a slot, or the id of a proposal. */
+/** Which stories a search finds: by a part of a key or of a log's name, a revision, a slot, or the id of a proposal. */
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
+import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import type { Focus, Names } from './names.ts';
 import { hasRevision, hasSlot } from './stories.ts';
 import type { Story } from './stories.ts';
@@ -33,6 +34,7 @@ export async function searchFor(find: string, names: Names): Promise<(stories: r
     return (story) => {
       if (hasRevision(story, revision)) return { revision };
       if (hasSlot(story, slot) || hasId(story)) return {};
+      if (only === undefined && !isStoreLog(story.log)) return story.log.includes(find) ? {} : undefined;
       return found.get(story.log)?.some((each) => hasRevision(story, each)) === true ? { keyPart: find } : undefined;
     };
   };

@@ -15,7 +15,7 @@ import type { Witness } from './source.ts';
 import { startOf } from './stories.ts';
 import type { Seen, Story } from './stories.ts';
 import { awaited, causeOf, wholeOf } from './time.ts';
-import { logNameOf, memberNameOf, placeOf, rangeText, roleOf, sameMember, valueText } from './words.ts';
+import { OPENS_SESSION, logNameOf, memberNameOf, placeOf, rangeText, roleOf, sameMember, valueText } from './words.ts';
 
 const VERDICTS: Readonly<Record<Outcome, Pick<Row, 'health' | 'verdict'>>> = {
   chosen: { health: 'good', verdict: text('chosen', '已选定') },
@@ -180,6 +180,7 @@ function whatOf(story: Story, why: Text | undefined): Text {
   // A recording may have the values of a store, which are not for everybody who may open the console.
   if (isStoreLog(log)) return text(count > 1 ? `${count} commands` : 'a command', `${count} 条命令`);
   if (count > 1) return text(`${count} proposals`, `${count} 个提案`);
+  if (story.steps.some(({ opensSession }) => opensSession === true)) return OPENS_SESSION;
   const value = stepsOf(story, 'chosen')[0]?.value;
   return value === undefined ? text('a proposal', '一个提案') : valueText(value);
 }

@@ -7,8 +7,8 @@ import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
 import type { TraceStep } from '../../../../shared/wire/codec/trace.ts';
 import type { Outcome } from '../../api/proposals.ts';
 
-/** A step, and its member. `wallMs` is its end. */
-export type Seen = TraceStep & Pick<Traced, 'member' | 'wallMs'>;
+/** A step, and its member. `wallMs` is its end. Only a recording knows `opensSession`. */
+export type Seen = TraceStep & Pick<Traced, 'member' | 'wallMs'> & { readonly opensSession?: boolean };
 
 export interface Story {
   readonly key: string;

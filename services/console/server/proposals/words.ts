@@ -9,6 +9,9 @@ import type { Notice } from '../../api/proposals.ts';
 import type { Health, Role, Text } from '../../api/protocol.ts';
 import { PREVIEW_BYTES, keyText } from '../store/bytes.ts';
 
+/** A client opens a session before its first proposal, and that takes a slot of its own. */
+export const OPENS_SESSION = text('a client opens its session', '客户端打开会话');
+
 /** No client reports steps. */
 export function roleOf({ role }: TraceMember): Role {
   return role as Role;

@@ -1,8 +1,8 @@
 /** The latest changes below a prefix. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CompactedError } from '../../../../shared/client/errors.ts';
-import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
+import type { Span } from '../../../../shared/client/store/keys.ts';
 import { follow } from '../../../../shared/client/store/watching.ts';
 import { linkedTo } from '../../../../shared/client/streams.ts';
 import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
@@ -10,6 +10,8 @@ import type { Event } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Changes, KeyChange } from '../../api/store.ts';
 import { PREVIEW_BYTES, keyBytes, keyText, previewOf } from './bytes.ts';
 import { LOOK_MS, live, revisionAt } from './live.ts';
+import { readableParts } from './reader.ts';
+import type { Reader } from './reader.ts';
 
 const ROWS = 50;
 /** What a watch may bring between two looks, where a change counts as at least `CHANGE_BYTES`. Beyond that it ends, and rests. */
@@ -18,24 +20,26 @@ const CHANGE_BYTES = 2_048;
 const REST_MS = 3 * LOOK_MS;
 
 export async function* followChanges(
-  client: StoreClient,
+  reader: Reader,
   wish: { readonly prefix: string },
   gone: AbortSignal,
 ): AsyncGenerator<Changes> {
   const prefix = keyBytes(wish.prefix);
   const over = linkedTo(gone);
   const { signal } = over;
-  const since = await revisionAt(client, prefix, signal);
+  const since = await revisionAt(reader, prefix, signal);
   const rows: Kept[] = [];
   let [seen, skipped, bytes] = [0, 0, 0];
   let failure: { readonly error: unknown } | undefined;
 
-  const watchOn = async (): Promise<never> => {
-    for (let upTo = since; ;) {
+  const watchOn = async (span: Span): Promise<never> => {
+    for (let [upTo, missed] = [since, 0]; ;) {
       try {
-        for await (const event of follow(client, spanOf(prefix, true), { from: BigInt(upTo + 1), signal })) {
+        for await (const event of follow(reader.client, span, { from: BigInt(upTo + 1), signal })) {
           const change = keptOf(event);
-          if (rows.unshift(change) > ROWS) rows.pop();
+          // Another watch may have brought later revisions already.
+          rows.splice(rows.findLastIndex(({ revision }) => revision > change.revision) + 1, 0, change);
+          rows.splice(ROWS);
           seen++;
           bytes += Math.max(CHANGE_BYTES, event.kv?.value.length ?? 0);
           // The rest of a revision may be missing, so it counts as skipped.
@@ -46,19 +50,22 @@ export async function* followChanges(
         if (!(error instanceof CompactedError)) throw error;
       }
       await sleep(REST_MS, undefined, { signal });
-      const now = await revisionAt(client, prefix, signal);
-      skipped += now - upTo;
+      const now = await revisionAt(reader, prefix, signal);
+      missed += now - upTo;
+      // Watches that rest together miss the same revisions.
+      skipped = Math.max(skipped, missed);
       upTo = now;
     }
   };
   const stamp = async (): Promise<number> => {
-    await revisionAt(client, prefix, signal);
+    await revisionAt(reader, prefix, signal);
     if (failure !== undefined) throw failure.error;
     bytes = 0;
     return seen + skipped;
   };
 
-  watchOn().catch((error: unknown) => (failure = { error }));
+  for (const span of readableParts(reader, spanOf(prefix, true)))
+    watchOn(span).catch((error: unknown) => (failure = { error }));
   try {
     yield* live({ stamp, look: () => Promise.resolve({ rows: rows.map(changeOf), since, seen, skipped }) }, signal);
   } finally {

@@ -51,13 +51,18 @@ export function followKey(
   const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
   const shown = (kv: KeyValue, form: Form | undefined): Promise<Version> =>
     PARSING.run('client', wish.key, parse(kv, form, signal));
+  const shownAt = async (at: number, form: Form | undefined): Promise<KeyFacts['earlier']> => {
+    const kv = at === 0 ? undefined : await keyAt(client, { key }, at, { signal });
+    return typeof kv === 'object' ? shown(kv, form) : kv;
+  };
   const look = async (): Promise<KeyFacts> => {
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
-    const then = wish.at === 0 ? undefined : await keyAt(client, { key }, wish.at, { signal });
-    const earlier = typeof then === 'object' ? await shown(then, wish.form) : then;
+    const earlier = await shownAt(wish.at, wish.form);
     // Two versions are compared in one form.
-    const present = kv && (await shown(kv, typeof earlier === 'object' ? earlier.form : wish.form));
+    const form = typeof earlier === 'object' ? earlier.form : wish.form;
+    const present = kv && (await shown(kv, form));
+    const against = await shownAt(wish.against, form);
     const past: Past = {
       versionAt: (at) => keyAt(client, { key, keysOnly: true }, at, { signal }),
       deletionsUpTo: (upTo) => deletionsOf(client, key, { upTo, isThorough: wish.isThorough, signal: limited() }),
@@ -65,7 +70,7 @@ export function followKey(
     const history = await historyOf(past, Math.min(wish.older || now, now), present?.revision);
     const deletedAt = kv === undefined && wish.older === 0 ? history.rows[0]?.revision : undefined;
     const rows = history.rows.map(async (row) => ({ ...row, author: await findAuthor(client, BigInt(row.revision)) }));
-    return { present, deletedAt, earlier, history: { ...history, rows: await Promise.all(rows) } };
+    return { present, deletedAt, earlier, against, history: { ...history, rows: await Promise.all(rows) } };
   };
   return live({ stamp, look }, signal);
 }

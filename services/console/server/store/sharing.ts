@@ -14,32 +14,33 @@ interface Shared<Client> {
   holders: number;
 }
 
-/** The feeds of a store get the same client while it is opened, and for `OFFERED_MS` after that. */
-export class SharedClients<Client extends { close: () => void }> {
-  readonly #open: (store: string) => Promise<Client>;
+/** Feeds with an equal target, such as a store and a login, get the same client while it is opened, and for `OFFERED_MS` after that. */
+export class SharedClients<Target, Client extends { close: () => void }> {
+  readonly #open: (target: Target) => Promise<Client>;
   readonly #clock: Pick<Clock, 'after'>;
   readonly #offered = new Map<string, Shared<Client>>();
 
-  constructor(open: (store: string) => Promise<Client>, clock: Pick<Clock, 'after'> = realClock) {
+  constructor(open: (target: Target) => Promise<Client>, clock: Pick<Clock, 'after'> = realClock) {
     this.#open = open;
     this.#clock = clock;
   }
 
   /** Call `release` once. Others go on with the client, so each call on it needs a signal of its own. */
-  take(store: string): { readonly client: Promise<Client>; readonly release: () => void } {
-    const offered = this.#offered.get(store);
-    const shared = offered !== undefined && offered.holders <= FEEDS_MAX ? offered : this.#offer(store);
+  take(target: Target): { readonly client: Promise<Client>; readonly release: () => void } {
+    const key = JSON.stringify(target);
+    const offered = this.#offered.get(key);
+    const shared = offered !== undefined && offered.holders <= FEEDS_MAX ? offered : this.#offer(key, target);
     shared.holders++;
     return { client: shared.client, release: () => void release(shared) };
   }
 
-  #offer(store: string): Shared<Client> {
-    const shared = { client: this.#open(store), holders: 1 };
+  #offer(key: string, target: Target): Shared<Client> {
+    const shared = { client: this.#open(target), holders: 1 };
     const withdraw = (): void => {
-      if (this.#offered.get(store) === shared) this.#offered.delete(store);
+      if (this.#offered.get(key) === shared) this.#offered.delete(key);
       void release(shared);
     };
-    this.#offered.set(store, shared);
+    this.#offered.set(key, shared);
     shared.client.then(() => this.#clock.after(OFFERED_MS, withdraw), withdraw);
     return shared;
   }

@@ -10,9 +10,18 @@ import { findStore, parseStore, parseUser } from '../../../../shared/ops/store/p
 import { askLearners, listedBy, placesOf } from '../../../../shared/ops/store/served.ts';
 import type { Learner, Listed } from '../../../../shared/ops/store/served.ts';
 import { UsageError } from '../../../../shared/ops/usage.ts';
+import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { StoreUser } from '../../api/protocol.ts';
 import type { Setting } from '../route.ts';
 
-const LOGIN = 'start the console with SYNOD_USER=NAME and SYNOD_PASSWORD';
+const LOGIN = 'press “Log in to the store”';
+
+export interface OpenStore {
+  readonly client: StoreClient;
+  /** The name under which the client has logged in. Undefined if it has no user, or if the store has login off. */
+  readonly user: string | undefined;
+  readonly close: () => void;
+}
 
 export class Stores {
   readonly #setting: Setting;
@@ -34,13 +43,19 @@ export class Stores {
   }
 
   /** The caller closes it, and does not keep it for later requests: the port of a deleted store can be given to a new one. */
-  async open(name: string): Promise<StoreClient> {
+  async open(name: string, pageUser: StoreUser | undefined): Promise<OpenStore> {
     const { env, patienceMs: timeoutMs } = this.#setting;
+    let client: StoreClient | undefined;
     try {
-      const user = parseUser(env['SYNOD_USER'] === '' ? undefined : env['SYNOD_USER'], 'SYNOD_USER', env);
+      const user = pageUser ?? parseUser(env['SYNOD_USER'] === '' ? undefined : env['SYNOD_USER'], 'SYNOD_USER', env);
       const limits = { failFast: true, timeoutMs, timeoutName: 'the limit of the console' };
-      return new StoreClient({ ...(await this.#find(name)), ...limits, user, userAdvice: LOGIN });
+      client = new StoreClient({ ...(await this.#find(name)), ...limits, user, userAdvice: LOGIN });
+      // This call logs in. Without it, each of a page's parallel calls would have the store hash the password again.
+      const isLoggedIn =
+        user !== undefined && (await client.call(AuthService.authStatus, {}, { repeatable: true })).enabled;
+      return { client, user: isLoggedIn ? user.name : undefined, close: client.close.bind(client) };
     } catch (error) {
+      client?.close();
       if (!(error instanceof UsageError)) throw error;
       const message = error.message.replace('give --endpoint HOST:PORT', 'add store=HOST:PORT to them');
       throw new SynodError('FAILED_PRECONDITION', message);
@@ -81,8 +96,8 @@ export function explained(error: unknown): unknown {
   if (reason === 'user-required')
     return new SynodError('UNAUTHENTICATED', `the store has users, and the console has no login: ${LOGIN}`, outcome);
   if (reason === 'auth-failed')
-    return new SynodError('UNAUTHENTICATED', 'the store refuses the login of SYNOD_USER and SYNOD_PASSWORD', outcome);
+    return new SynodError('UNAUTHENTICATED', 'the store refuses the login: the name or the password is wrong', outcome);
   if (reason !== 'permission-denied') return error;
-  const why = 'permission denied: the roles of the console’s user do not cover all keys of this request';
+  const why = 'permission denied: the roles of your store user do not cover all keys of this request';
   return new SynodError('PERMISSION_DENIED', why, outcome);
 }

@@ -2,14 +2,14 @@
 import { after } from '../../../../shared/base/bytes.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { isTooLarge, spanOf } from '../../../../shared/client/store/keys.ts';
-import { readOf } from '../../../../shared/client/store/requests.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import { KVService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Finding, KeyPage, KeyRow, Search } from '../../api/store.ts';
 import { bufferOf, keyBytes, keyText } from './bytes.ts';
 import { live, revisionAt } from './live.ts';
+import { isLimitedIn, readableParts } from './reader.ts';
+import type { Reader } from './reader.ts';
 
 export const PAGE_ROWS = 50;
 /** Keys that a search reads at once, and before it waits to be told to go on. */
@@ -39,6 +39,23 @@ export function seekOf(client: StoreClient, signal: AbortSignal): Seek {
       },
     );
   return seek;
+}
+
+/** As `seekOf`, but the keys that the user may not read are left out. */
+function seekReadable(reader: Reader, signal: AbortSignal): Seek {
+  const seek = seekOf(reader.client, signal);
+  return async (key, rangeEnd, limit) => {
+    const kvs: KeyValue[] = [];
+    let count = 0n;
+    for (const part of readableParts(reader, { key, rangeEnd })) {
+      // Once a key is left out, the remaining parts are only counted.
+      const room = BigInt(kvs.length) < count ? 0 : limit - kvs.length;
+      const answer = await seek(part.key, part.rangeEnd, Math.max(1, room));
+      kvs.push(...answer.kvs.slice(0, room));
+      count += answer.count;
+    }
+    return { kvs, more: BigInt(kvs.length) < count, count };
+  };
 }
 
 /**
@@ -132,31 +149,22 @@ export async function* searchKeys(seek: Seek, wish: Wish): AsyncGenerator<Search
   }
 }
 
-export function followKeys(client: StoreClient, wish: Finding, signal: AbortSignal): AsyncIterable<KeyPage> {
-  const stamp = (): Promise<number> => revisionAt(client, keyBytes(wish.folder + wish.find), signal);
-  return live({ stamp, look: () => listKeys(seekOf(client, signal), wish) }, signal);
+export function followKeys(reader: Reader, wish: Finding, signal: AbortSignal): AsyncIterable<KeyPage> {
+  const prefix = keyBytes(wish.folder + wish.find);
+  const isLimited = isLimitedIn(reader, spanOf(prefix, true));
+  const look = async (): Promise<KeyPage> => ({ ...(await listKeys(seekReadable(reader, signal), wish)), isLimited });
+  return live({ stamp: () => revisionAt(reader, prefix, signal), look }, signal);
 }
 
-/** Once the search has ended, keys that are deleted leave what it found. New ones need a new search. */
-export async function* followSearch(client: StoreClient, wish: Finding, signal: AbortSignal): AsyncGenerator<Search> {
-  const stamp = (): Promise<number> => revisionAt(client, keyBytes(wish.folder), signal);
-  await stamp();
-  for await (const search of searchKeys(seekOf(client, signal), wish)) {
-    yield search;
-    if (search.isRunning) continue;
-    const look = async (): Promise<Search> => ({ ...search, rows: await stillThere(client, search.rows, signal) });
-    yield* live({ stamp, look }, signal);
+/** The first search reports its progress. It is repeated when the store changes, and then only its result is sent. */
+export async function* followSearch(reader: Reader, wish: Finding, signal: AbortSignal): AsyncGenerator<Search> {
+  const folder = keyBytes(wish.folder);
+  const isLimited = isLimitedIn(reader, spanOf(folder, true));
+  const stamp = (): Promise<number> => revisionAt(reader, folder, signal);
+  async function* search(): AsyncGenerator<Search> {
+    for await (const step of searchKeys(seekReadable(reader, signal), wish)) yield { ...step, isLimited };
   }
-}
-
-async function stillThere(client: StoreClient, rows: readonly KeyRow[], signal: AbortSignal): Promise<KeyRow[]> {
-  if (rows.length === 0) return [];
-  const success = rows.map(({ key }) => readOf({ key: keyBytes(key), keysOnly: true }));
-  const request = { compare: [], success, failure: [] };
-  const { responses } = await client.ask(KVService.txn, request, { effect: 'none', signal });
-  return rows.flatMap((row, at) => {
-    const answer = responses[at]?.response;
-    const kv = answer?.$case === 'responseRange' ? answer.value.kvs[0] : undefined;
-    return kv === undefined ? [] : [{ ...row, revision: Number(kv.modRevision) }];
-  });
+  const seen = await stamp();
+  yield* search();
+  yield* live({ stamp, seen, look: async () => (await Array.fromAsync(search())).at(-1) as Search }, signal);
 }

@@ -1,0 +1,73 @@
+/** The login to a store that has users. It is separate from the sign-in to the console. */
+import type { VNode } from 'preact';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Failure } from '../../api/protocol.ts';
+import { t } from '../language.ts';
+import { Failed } from '../parts/card.tsx';
+import { failureOf, logInToStore } from '../requests.ts';
+import { heldStoreUser, holdStoreUser } from '../token.ts';
+
+/** `store`: the one that checks the password. */
+export function StoreLogin({ store }: { readonly store: string }): VNode {
+  const [isOpen, setIsOpen] = useState(false);
+  const user = heldStoreUser();
+  if (user !== undefined)
+    return (
+      <button type="button" class="quiet" onClick={() => holdStoreUser(undefined)}>
+        {t('Log out of the store: ', '退出存储登录：')}
+        <bdi>{user.name}</bdi>
+      </button>
+    );
+  return (
+    <>
+      <button type="button" class="quiet" onClick={() => setIsOpen(true)}>
+        {t('Log in to the store', '登录存储')}
+      </button>
+      {isOpen && <LoginDialog store={store} onClose={() => setIsOpen(false)} />}
+    </>
+  );
+}
+
+function LoginDialog({ store, onClose }: { readonly store: string; readonly onClose: () => void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const name = useRef<HTMLInputElement>(null);
+  const password = useRef<HTMLInputElement>(null);
+  const id = useId();
+  const [failure, setFailure] = useState<Failure>();
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    const user = { name: name.current?.value ?? '', password: password.current?.value ?? '' };
+    logInToStore(store, user).catch((error: unknown) => setFailure(failureOf(error)));
+  };
+  return (
+    <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
+      <h2 id={id}>{t('Log in to the store', '登录存储')}</h2>
+      <form class="stack" onSubmit={submit}>
+        <p class="hint">
+          {t(
+            'Use the name and password that you give to etcdctl. The login lasts until you close or reload this page.',
+            '请使用你在 etcdctl 中使用的用户名和密码。关闭或重新加载此页面后，登录即失效。',
+          )}
+        </p>
+        <label class="store-label">
+          {t('User', '用户')}
+          <input ref={name} autocomplete="username" spellcheck={false} required />
+        </label>
+        <label class="store-label">
+          {t('Password', '密码')}
+          <input ref={password} type="password" autocomplete="current-password" required />
+        </label>
+        {failure !== undefined && <Failed failure={failure} />}
+        <footer class="row">
+          <button type="button" onClick={() => dialog.current?.close()}>
+            {t('Cancel', '取消')}
+          </button>
+          <button type="submit" class="primary">
+            {t('Log in', '登录')}
+          </button>
+        </footer>
+      </form>
+    </dialog>
+  );
+}
