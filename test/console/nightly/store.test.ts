@@ -48,7 +48,7 @@ function liftLimitsOfLearner(): void {
   const of = Reflect.get(ReplicatedLogs.prototype, 'of');
   jest.spyOn(ReplicatedLogs.prototype, 'of').mockImplementation(function (this: ReplicatedLogs, name) {
     const log = of.call(this, name);
-    return { ...log, execute: (command) => log.execute(command, { timeoutMs: HANGS_MS }) };
+    return { ...log, execute: (command, _, onApplied) => log.execute(command, { timeoutMs: HANGS_MS }, onApplied) };
   });
   const linearizable = Reflect.get(Barrier.prototype, 'linearizable');
   jest.spyOn(Barrier.prototype, 'linearizable').mockImplementation(function (this: Barrier, log, to) {
