@@ -106,7 +106,7 @@ test('the first task goes on without one acceptor, stops without two, and the va
   await eventually('both faults are in force', async () => (await inForce()).length === 2);
   expect(await inForce()).toEqual(['console.isolate.acceptor-1 both', 'console.isolate.acceptor-3 both']);
   const stuck = `probe ${await outcome(page, /stuck: 1 of 3 acceptors can vote, and it takes 2/)}`;
-  await page.getByText('The cluster cannot decide: no quorum').first().waitFor();
+  await page.getByText('Clients cannot read or write: no quorum').first().waitFor();
   await page.locator('.pl-hint').getByText('It has stopped: too few acceptors can vote.').waitFor();
   const lines = await storyOf(page);
   const afterCut = lines.slice(0, lines.indexOf('Fault: acceptor 1 is cut off from all members.'));
@@ -142,7 +142,7 @@ test('the first task goes on without one acceptor, stops without two, and the va
   await healed(page);
   await page.locator('.pl-story li').first().getByText('Healed: the faults of this console.').waitFor();
   expect(await page.locator('.pl-task').innerText()).not.toMatch(/stuck|It has stopped/);
-  await page.getByRole('heading', { name: /^The cluster can decide/ }).waitFor();
+  await page.getByRole('heading', { name: /^Clients can read and write/ }).waitFor();
   expect(troubles).toEqual([]);
 });
 
