@@ -57,4 +57,8 @@ export const PINNED: readonly PinnedSeed[] = [
     seed: 1755,
     why: 'the learners of a new group asked only one another for the store, and never those of the group that it had left',
   },
+  {
+    seed: 4492,
+    why: 'on a slow network, the last two acceptors outbid each other for ever, so neither changed the configuration or the list of members',
+  },
 ];

@@ -53,7 +53,7 @@ export interface ChangesPorts extends ReachPorts {
   readonly wallNow: () => number;
 }
 
-/** Ballots that one request tries, and the longest wait between them. */
+/** Ballots that one request tries, and the longest wait between them while there is no rival. */
 const TRIES = 3;
 const RETRY_MS = 200;
 /** Acceptors act by themselves this long after one another, in the order of their ids, and no more often. Milliseconds. */
@@ -76,6 +76,11 @@ export class Changes {
   readonly #ports: ChangesPorts;
   /** The next ballot is in the round after this one. It only rises (R2). */
   #round = 0;
+  /**
+   * The longest wait between ballots. It grows while a rival outbids this acceptor, from one request to the next, because on a slow
+   * network two acceptors would otherwise interrupt each other for ever.
+   */
+  #retryMs = RETRY_MS;
   #isBusy = false;
   /** True from the plan of an automatic replacement to its end. It keeps the next one from starting, but not an operator's change. */
   #isReplacing = false;
@@ -301,14 +306,18 @@ export class Changes {
         if (successor === undefined) return 'nothing';
         isSent ||= wanted !== undefined && isSameSuccessor(successor, wanted);
         await this.#ask(basis, ballot, successor);
+        this.#retryMs = RETRY_MS;
         this.#announce(present, successor);
         return successor;
       } catch (error) {
         // Acceptors refuse if they know the successor.
         await this.#contacts.ask(present.members);
-        if (this.#present().id !== present.id || this.#own.members.chosen.number > memberList) return 'overtaken';
+        if (this.#present().id !== present.id || this.#own.members.chosen.number > memberList) {
+          this.#retryMs = RETRY_MS;
+          return 'overtaken';
+        }
         if (tries === TRIES) throw notChosen(error, isSent);
-        await sleep(clock, random.next() * RETRY_MS);
+        await sleep(clock, random.next() * this.#retryMs);
       }
     }
   }
@@ -353,8 +362,9 @@ export class Changes {
       const { disk, promised, vote } = await this.#own.peerOf(member).ballot(decree, ballot, successor);
       if (disk !== member.disk) throw new SynodError('FAILED_PRECONDITION', `it has disk ${disk}, not ${member.disk}`);
       this.#round = Math.max(this.#round, promised.round);
-      if (!sameBallot(promised, ballot)) throw new SynodError('ABORTED', 'it has promised another ballot');
-      return { promised, vote, position };
+      if (sameBallot(promised, ballot)) return { promised, vote, position };
+      this.#retryMs = Math.min(TURN_MS, this.#retryMs + RETRY_MS);
+      throw new SynodError('ABORTED', 'it has promised another ballot');
     };
     const calls = present.members.map((member, position) => [member.acceptor, ask(member, position)] as const);
     const { answers, failures } = await gather(calls, waitsForAll ? undefined : isEnough);
