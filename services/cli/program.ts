@@ -392,7 +392,7 @@ function clusterCommands(program: Command, add: Add, cluster: Cluster): void {
     add(
       program,
       'status',
-      'Show whether values can be chosen (exit code 1 if not), and the state of all members and logs.',
+      'Show whether clients can read and write (exit code 1 if not), and the state of all members and logs.',
       ['synodctl status', 'synodctl status --log orders --json'],
     ),
   )

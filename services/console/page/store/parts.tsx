@@ -40,7 +40,7 @@ export function Answer<T>({
       {isUnreachable && (
         <span>
           {t('Trying again. ', '正在重试。')}
-          <a href={linkTo('overview')}>{t('See whether the cluster can decide.', '查看集群能否作出决定。')}</a>
+          <a href={linkTo('overview')}>{t('See whether clients can read and write.', '查看客户端能否读写。')}</a>
         </span>
       )}
     </p>
