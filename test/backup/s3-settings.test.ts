@@ -136,12 +136,12 @@ test.each([
   await expect(put()).rejects.toMatchObject({ code, message: expect.stringMatching(text) });
 });
 
-test('missing credentials, and https:// for a port without TLS, need a person', async () => {
+test('https:// for a port without TLS needs a person, and missing credentials are named and may still come', async () => {
   const wrong = (text: string): object => ({ code: 'FAILED_PRECONDITION', message: expect.stringContaining(text) });
   process.env['AWS_ENDPOINT_URL_S3'] = `https://${hostOf(servers.http)}`;
   await expect(put()).rejects.toMatchObject(wrong('Check AWS_ENDPOINT_URL'));
   Reflect.deleteProperty(process.env, 'AWS_ACCESS_KEY_ID');
-  await expect(put()).rejects.toMatchObject(wrong('Check AWS_ACCESS_KEY_ID'));
+  await expect(put()).rejects.toMatchObject({ ...wrong('Check AWS_ACCESS_KEY_ID'), code: 'UNAVAILABLE' });
 });
 
 test.each([

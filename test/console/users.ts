@@ -10,7 +10,7 @@ export function turnLoginOn(addresses: readonly string[], prefixes: readonly str
   return withStore({ addresses, tls: undefined, user: undefined, timeoutMs: HANGS_MS }, async (admin) => {
     for (const name of ['root', 'ann']) {
       await admin.call(AuthService.userAdd, AuthUserAddRequest.create({ name, password: 'pw' }));
-      await admin.call(AuthService.roleAdd, { name });
+      if (name !== 'root') await admin.call(AuthService.roleAdd, { name });
       await admin.call(AuthService.userGrantRole, { user: name, role: name });
     }
     for (const prefix of prefixes) {

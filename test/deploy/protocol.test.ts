@@ -4,7 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ import { ROLES } from './edges.ts';
 import { chart, rendering, statefulSet } from './kustomize.ts';
 
 /** Runs the chart's checks beside a StatefulSet of learners. `wanted` and `existing` count its pods. */
-async function checkBeside(protocol: number | undefined, wanted: number, existing: number): Promise<void> {
+async function checkBeside(protocol: number | undefined, wanted: number, existing: number, alias = 'synod'): Promise<void> {
   const annotations = protocol === undefined ? undefined : { 'synod/protocol': String(protocol) };
   const answers: Record<string, object> = {
     '/version': { major: '1', minor: '34', gitVersion: 'v1.34.0' },
@@ -54,6 +54,8 @@ async function checkBeside(protocol: number | undefined, wanted: number, existin
     const templates = ['_helpers.tpl', '_units.tpl', '_checks.tpl', 'checks.yaml'].map((name) => `templates/${name}`);
     for (const file of ['Chart.yaml', 'values.yaml', 'settings.json', ...templates])
       cpSync(join(ROOT, CHART, file), join(copy, file));
+    const about = join(copy, 'Chart.yaml');
+    writeFileSync(about, readFileSync(about, 'utf8').replace(/^name: synod$/m, `name: ${alias}`));
     const flags = ['--namespace=synod', '--dry-run=server', `--kubeconfig=${config}`];
     const env = { ...process.env, KUBECACHEDIR: folder.path };
     await promisify(execFile)('helm', ['template', 'synod', copy, ...flags], { env });
@@ -86,5 +88,9 @@ rendering('the chart', () => {
     ['a stopped cluster of 0.3.0', undefined, 0],
   ])('upgrades %s', async (_, protocol, pods) => {
     await expect(checkBeside(protocol, pods, pods)).resolves.toBeUndefined();
+  });
+
+  test('refuses to rename a cluster after its alias, and says how to keep it', async () => {
+    await expect(checkBeside(undefined, 0, 0, 'locks')).rejects.toThrow('To keep it, set locks.instance=synod');
   });
 });

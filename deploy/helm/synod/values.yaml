@@ -2,6 +2,10 @@
 #
 # As a dependency of another chart, this one also takes `enabled` for its `condition`, and these values of `global`: imageRegistry, which
 # replaces the registry in image.repository; imagePullSecrets; and defaultStorageClass or storageClass, for claims that name none.
+# The storageClass `auto` asks for the cluster's default in spite of these.
+
+# How the names of all objects begin. Default: the release's name, and the chart's alias if it has one. Another one is another cluster.
+instance: ''
 
 image:
   repository: synod

@@ -19,11 +19,15 @@ export class CatchingUp {
     this.#isBehindOthers = isBehindOthers;
   }
 
-  /** Resolves once clients should be let in: when this learner has caught up, or when no other one can serve them instead. */
+  /**
+   * Resolves once clients should be let in: when this learner has caught up, or when no other one can serve them instead. It
+   * waits no longer than `stallMs`, because liveness probes ask the same port, and the others may be behind as well.
+   */
   async untilUseful(): Promise<void> {
     const { clock, timing } = this.#node.ports;
     // In this time, a learner that has just started hears the acceptors and the other learners.
     const lookMs = 2 * timing.tickMs;
+    const latest = clock.now() + timing.stallMs;
     do {
       const end = clock.now() + lookMs;
       try {
@@ -32,7 +36,7 @@ export class CatchingUp {
         if (this.#node.isStopped) return;
         await sleep(clock, end - clock.now());
       }
-    } while (this.#isBehindOthers());
+    } while (clock.now() < latest && this.#isBehindOthers());
   }
 
   /** As `StoreNode.ready`, but rejects early, and so that clients go on at another learner. */

@@ -26,9 +26,10 @@ export function failing(what: string): (error: unknown) => never {
     const [, advice] = WRONG_SETTINGS.find(([pattern]) => pattern.test(`${name} ${code} ${message}`)) ?? [];
     const status = $metadata?.httpStatusCode ?? 0;
     const isRefused = status >= 300 && status < 500 && ![408, 409, 429].includes(status);
+    // A role's credentials may be missing only for a moment, as when a machine boots.
     const mayPass = isRefused
       ? ['RequestTimeout', 'NoSuchUpload', 'ExpiredToken'].includes(name)
-      : advice === undefined;
+      : advice === undefined || name === 'CredentialsProviderError';
     const kind = error instanceof s3.S3ServiceException ? ` (${name})` : '';
     const text = `cannot ${what}: ${message}${kind}${advice === undefined ? '' : `. ${advice}`}`;
     throw new SynodError(mayPass ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', text, 'none', error);

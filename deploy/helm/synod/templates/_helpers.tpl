@@ -5,7 +5,7 @@
 
 {{/* The release's name, followed by the alias if a parent chart gives one. Helm passes an alias as the chart's name. */}}
 {{- define "synod.instance" -}}
-{{ .Release.Name }}{{ if ne .Chart.Name "synod" }}-{{ .Chart.Name | lower | replace "_" "-" }}{{ end }}
+{{ with .Values.instance }}{{ . }}{{ else }}{{ .Release.Name }}{{ if ne .Chart.Name "synod" }}-{{ .Chart.Name | lower | replace "_" "-" }}{{ end }}{{ end }}
 {{- end }}
 
 {{/* (list $ WHO): the labels of a role's pods, of those of all `members`, or of another workload's. */}}

@@ -3,6 +3,11 @@
 {{- if or (not (regexMatch "^[a-z][a-z0-9-]{0,39}$" $name)) (contains "synod-init" $name) }}
 {{- fail "the release's name, together with the chart's alias if it has one, must begin with a letter, have at most 34 letters, digits and dashes, and not contain synod-init" }}
 {{- end }}
+{{- /* Under a new name, Helm would delete the members of this release, and start an empty cluster in their place. */}}
+{{- $plain := ternary .Release.Name (print .Release.Name "-synod") (hasSuffix "synod" .Release.Name) }}
+{{- if and (ne $name $plain) (not .Values.instance) (lookup "apps/v1" "StatefulSet" .Release.Namespace (print $plain "-learner")) (not (lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-learner"))) }}
+{{- fail (printf "this release has a cluster named %s. To keep it, set %s.instance=%s; for a second cluster, set it to %s" $plain .Chart.Name .Release.Name (include "synod.instance" .)) }}
+{{- end }}
 {{- range list "app.kubernetes.io/name" "app.kubernetes.io/component" "app.kubernetes.io/part-of" "synod/group" }}
 {{- if hasKey (($.Values.pods).labels | default dict) . }}
 {{- fail (printf "pods.labels cannot set %s: the chart selects its pods by that label" .) }}

@@ -222,8 +222,9 @@ spec:
         labels: { app.kubernetes.io/part-of: synod }
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with coalesce $own.storageClass ($.Values.global).defaultStorageClass ($.Values.global).storageClass }}
-        storageClassName: {{ quote . }}
+        {{- $class := coalesce $own.storageClass ($.Values.global).defaultStorageClass ($.Values.global).storageClass "auto" }}
+        {{- if ne $class "auto" }}
+        storageClassName: {{ quote $class }}
         {{- end }}
         resources:
           requests: { storage: {{ include "synod.quantity" $own.storage | quote }} }

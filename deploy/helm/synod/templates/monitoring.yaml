@@ -26,7 +26,7 @@ spec:
         - sourceLabels: [__meta_kubernetes_namespace]
           targetLabel: synod_cluster
           {{- if ne $name "synod" }}
-          replacement: $1/{{ $name }}
+          replacement: $1/{{ include "synod.instance" . }}
           {{- end }}
         - { sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
 {{- if .Values.monitoring.alerts }}

@@ -5,6 +5,7 @@ import type { Span } from '../../../../shared/client/store/keys.ts';
 import { boundsOf, overlap } from '../../../../shared/kv/bounds.ts';
 import type { Bounds } from '../../../../shared/kv/bounds.ts';
 import { merged } from '../../../../shared/kv/spans.ts';
+import { ROOT } from '../../../../shared/kv/users.ts';
 import { Permission_Type } from '../../../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { OpenStore } from './stores.ts';
@@ -22,6 +23,8 @@ export async function readerFor({ client, user }: OpenStore, signal: AbortSignal
 async function findReadable(client: StoreClient, name: string, signal: AbortSignal): Promise<Reader['readable']> {
   const how = { effect: 'none', signal } as const;
   const { roles } = await client.ask(AuthService.userGet, { name }, how);
+  // This role has all rights, and can be granted without being added.
+  if (roles.includes(ROOT)) return undefined;
   const answers = await Promise.all(roles.map((role) => client.ask(AuthService.roleGet, { role }, how)));
   const granted = answers
     .flatMap(({ perm }) => perm)
