@@ -220,7 +220,11 @@ rendering('the chart', () => {
   });
 
   test('keeps its names and claims under an alias and a global class, if it is told to', () => {
-    const values = ['locks.instance=app', 'global.storageClass=shared', 'locks.acceptors.storageClass=auto,locks.learners.storageClass=auto'];
+    const values = [
+      'locks.instance=app',
+      'global.storageClass=shared',
+      'locks.acceptors.storageClass=auto,locks.learners.storageClass=auto',
+    ];
     const byName = (list: KubeObject[]): object => new Map(list.map((each) => [nameOf(each), each]));
     expect(byName(asDependency([{ alias: 'locks' }], values))).toEqual(byName(chart({ name: 'app' })));
   });

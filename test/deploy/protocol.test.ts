@@ -18,7 +18,12 @@ import { ROLES } from './edges.ts';
 import { chart, rendering, statefulSet } from './kustomize.ts';
 
 /** Runs the chart's checks beside a StatefulSet of learners. `wanted` and `existing` count its pods. */
-async function checkBeside(protocol: number | undefined, wanted: number, existing: number, alias = 'synod'): Promise<void> {
+async function checkBeside(
+  protocol: number | undefined,
+  wanted: number,
+  existing: number,
+  alias = 'synod',
+): Promise<void> {
   const annotations = protocol === undefined ? undefined : { 'synod/protocol': String(protocol) };
   const answers: Record<string, object> = {
     '/version': { major: '1', minor: '34', gitVersion: 'v1.34.0' },
