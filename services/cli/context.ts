@@ -42,7 +42,10 @@ export async function contextOf(options: CommonOptions, io: Io): Promise<Context
 
 /** Milliseconds. */
 export function timeoutOf({ timeout }: Pick<CommonOptions, 'timeout'>): number {
-  return timeout === undefined ? DEFAULT_TIMING.callMs : 1_000 * parseSeconds(timeout, '--timeout', 86_400);
+  if (timeout === undefined) return DEFAULT_TIMING.callMs;
+  return /^\d+$/.test(timeout)
+    ? 1_000 * parseSeconds(timeout, '--timeout', 86_400)
+    : parseDuration(timeout, '--timeout', 1, 86_400_000);
 }
 
 /** The files of flags, or else of the variables that the roles have, too. */

@@ -97,6 +97,13 @@ test.each(SAMPLE_VERSIONS)(
   },
 );
 
+test('a wrong checksum is refused in spite of --skip-hash-check', async () => {
+  const whole = sampleFile('3.7.5');
+  whole.write('y', whole.indexOf('xxxx'));
+  writeFileSync(file, whole);
+  expect(await restore('--skip-hash-check')).toMatchObject({ code: 1, err: [expect.stringContaining('or changed')] });
+});
+
 test('status says the same of a snapshot in either format, and fails for a cut one', async () => {
   writeFileSync(file, sampleFile('3.7.5'));
   const said = JSON.parse((await status('--json')).out[0]!);

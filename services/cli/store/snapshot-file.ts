@@ -195,7 +195,7 @@ export async function isRestorable(path: string): Promise<boolean> {
 }
 
 export interface CheckOptions {
-  /** Takes a database of etcd without its checksum, which the one in a data directory lacks. */
+  /** Takes a database of etcd without its checksum, which the one in a data directory lacks. A checksum that is there counts. */
   readonly skipHashCheck?: boolean;
 }
 
@@ -218,7 +218,7 @@ export async function withSnapshot<T>(
     const checksum = read(size, CHECKSUM_BYTES);
     const content = (): Pieces => contentOf(source, checksum);
     if (isBbolt(read(0, START_BYTES)))
-      return await (skipHashCheck
+      return await (skipHashCheck && !isWhole(fileSize)
         ? withEtcdRecords({ ...source, size: fileSize }, (records) => use(Readable.from(records)))
         : withEtcdSnapshot(source, content, use));
     refuseWrapped(path, read);

@@ -439,7 +439,7 @@ describe('propose', () => {
     [['propose', 'a', '--protocol', 'raft'], '--protocol must be multi, basic or fast, not "raft"'],
     [['propose', 'a', 'b', '--protocol', 'basic'], 'one value is proposed at a time'],
     [['propose', 'a', '--timeout', '0'], '--timeout must be from 1 to 86400 whole seconds, such as 30 or 2m, not "0"'],
-    [['propose', 'a', '--timeout', '2 days'], '--timeout must be from 1 to 86400 whole seconds'],
+    [['propose', 'a', '--timeout', '2 days'], '--timeout must be a duration such as 50ms, 10s or 2m, from 1ms'],
     [['propose', 'a', '--log', ''], 'the log has no name'],
     [['propose', 'a', '--bogus'], 'unknown option'],
     [['propose', '--base64', '%'], 'is not base64'],
