@@ -55,7 +55,9 @@ export function hostCommands(
           'synodctl host add --dir prod west=10.1.0.1 --witness cloud=10.2.0.1',
         ],
       ),
-    ).option(...WITNESS).option('--group <name>', 'the group of their learners (default: default)'),
+    )
+      .option(...WITNESS)
+      .option('--group <name>', 'the group of their learners (default: default)'),
     async (args, options) => (await hosts()).addHosts(args, options, io),
   );
   acting(

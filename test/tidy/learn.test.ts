@@ -169,7 +169,8 @@ async function faultOf(command: Command): Promise<string | undefined> {
 
 function faultOfNpm([, verb = '', ...rest]: Command): string | undefined {
   const script = verb === 'run' ? (rest[0] ?? '') : verb;
-  if (NOT_BUILT_YET.npm.includes(script)) return undefined;
+  // These are commands of npm itself.
+  if (['install', 'root'].includes(verb) || NOT_BUILT_YET.npm.includes(script)) return undefined;
   const runs = scripts[script];
   if (runs === undefined) return `npm has no script ${script}`;
   const args = rest.includes('--') ? rest.slice(rest.indexOf('--') + 1) : [];

@@ -77,10 +77,12 @@ export class Changes {
   /** The next ballot is in the round after this one. It only rises (R2). */
   #round = 0;
   /**
-   * The longest wait between ballots. It grows while a rival outbids this acceptor, from one request to the next, because on a slow
+   * The longest wait between ballots. It doubles with each request that is lost to a rival, because on a slow
    * network two acceptors would otherwise interrupt each other for ever.
    */
   #retryMs = RETRY_MS;
+  /** The last of its ballots that met a higher one. */
+  #outbid: Ballot | undefined;
   #isBusy = false;
   /** True from the plan of an automatic replacement to its end. It keeps the next one from starting, but not an operator's change. */
   #isReplacing = false;
@@ -316,7 +318,10 @@ export class Changes {
           this.#retryMs = RETRY_MS;
           return 'overtaken';
         }
-        if (tries === TRIES) throw notChosen(error, isSent);
+        if (tries === TRIES) {
+          if (this.#outbid === ballot) this.#retryMs = Math.min(TURN_MS, 2 * this.#retryMs);
+          throw notChosen(error, isSent);
+        }
         await sleep(clock, random.next() * this.#retryMs);
       }
     }
@@ -363,7 +368,7 @@ export class Changes {
       if (disk !== member.disk) throw new SynodError('FAILED_PRECONDITION', `it has disk ${disk}, not ${member.disk}`);
       this.#round = Math.max(this.#round, promised.round);
       if (sameBallot(promised, ballot)) return { promised, vote, position };
-      this.#retryMs = Math.min(TURN_MS, this.#retryMs + RETRY_MS);
+      this.#outbid = ballot;
       throw new SynodError('ABORTED', 'it has promised another ballot');
     };
     const calls = present.members.map((member, position) => [member.acceptor, ask(member, position)] as const);

@@ -82,7 +82,10 @@ export function judgeLayout({ members, quorum: setting }: Layout): Survival {
   const list = applyChange(NO_MEMBERS, { add });
   // Only the learners of one group hold a store, so the cluster survives no more than its smallest group does.
   const groups = Array.from(
-    Map.groupBy(members.filter(({ role }) => role === 'learner'), groupOf),
+    Map.groupBy(
+      members.filter(({ role }) => role === 'learner'),
+      groupOf,
+    ),
     ([name, own]) => ({ name, ids: idsIn(own, 'learner') }),
   ).sort((a, b) => a.ids.length - b.ids.length);
   const fewest = groups[0]?.ids.length ?? 0;

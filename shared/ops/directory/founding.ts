@@ -131,7 +131,11 @@ export async function presentMembers(directory: ClusterDirectory): Promise<Membe
     const [, role, id] = /^(\w+)-(\d+)$/.exec(name) ?? [];
     const peer = first.find((member) => member.role === role);
     if (peer === undefined || host === undefined || listed.some((member) => nameOf(member) === name)) return [];
-    const { SYNOD_LISTEN, SYNOD_ZONE: zone, SYNOD_GROUP: group } = parseEnv(textIn(join(directory.where(name), 'member.env')) ?? '');
+    const {
+      SYNOD_LISTEN,
+      SYNOD_ZONE: zone,
+      SYNOD_GROUP: group,
+    } = parseEnv(textIn(join(directory.where(name), 'member.env')) ?? '');
     const port = Number(/\d+$/.exec(SYNOD_LISTEN ?? peer.address));
     const member = { role: peer.role, id: Number(id), address: hostPortText({ host, port }), ...(zone && { zone }) };
     return isRevoked(member) ? [] : [withGroup(member, group === '' ? undefined : group)];

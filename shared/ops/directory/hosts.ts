@@ -71,7 +71,11 @@ export function requireSameGroup({ host, group }: NamedHost, members: readonly M
 }
 
 /** The members of a new host. They all get `id`, and the ports that the `present` members of their roles have. */
-export function placeMembers({ host, zone, roles, group }: NamedHost, id: number, present: readonly Member[]): Member[] {
+export function placeMembers(
+  { host, zone, roles, group }: NamedHost,
+  id: number,
+  present: readonly Member[],
+): Member[] {
   return roles.map((role) => {
     const address = present.find((member) => member.role === role && member.address !== '')?.address;
     const port = address === undefined ? DEFAULT_PORT_BASE + FIRST_PORT[role] : Number(/\d+$/.exec(address));

@@ -75,7 +75,9 @@ test('a command for hosts refuses a directory that init has not made', async () 
 
 describe('a layout', () => {
   const layoutOf = (hosts: string, witnesses: string[] = [], groups: string[] = []) => ({
-    members: assignGroups(parseHosts(hosts.split(' '), witnesses), groups).flatMap((host, at) => placeMembers(host, at + 1, [])),
+    members: assignGroups(parseHosts(hosts.split(' '), witnesses), groups).flatMap((host, at) =>
+      placeMembers(host, at + 1, []),
+    ),
     quorum: 'majority',
   });
 

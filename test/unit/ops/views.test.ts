@@ -75,7 +75,7 @@ test('the console keeps no keys of a lease while it waits for other leases', asy
         : new Promise((resolve) => (answer = resolve)),
   };
   const ids = { of: () => Promise.resolve(BigUint64Array.of(1n, 2n)) };
-  const feed = followLeases(client as never, { store: '', from: '' }, new AbortController().signal, ids as never);
+  const feed = followLeases({ client } as never, { store: '', from: '' }, new AbortController().signal, ids as never);
   const page = feed[Symbol.asyncIterator]().next();
   await turn();
   expect(await stillKept()).toBe(0);
