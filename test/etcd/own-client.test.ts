@@ -13,7 +13,8 @@ import { CompactedError, connect } from '../../shared/client/index.ts';
 import type { ClientOptions, Consumer, Entry, Stream, SynodClient } from '../../shared/client/index.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { StoredConsumer } from '../../shared/client/store/consumer.ts';
-import type { Logs } from '../../shared/client/store/consumer.ts';
+import { logSource } from '../../shared/client/store/sources.ts';
+import type { Learners } from '../../shared/client/store/sources.ts';
 import { WATCHES_MAX } from '../../shared/client/store/watching.ts';
 import { streamOf } from '../../shared/client/streams.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
@@ -494,8 +495,8 @@ test("an election is observed from leader to leader, and etcd's candidates take 
 describe('a consumer', () => {
   /** Of a log without an end, whose entries are from `client`. `error`: how reads of it end. */
   function consumer(name = 'c', client = 'a', error?: ClientError): { it: Consumer; entries: AsyncIterator<Entry> } {
-    const at = (slot: number): Entry => ({ slot, client, session: 0, sequence: slot }) as Entry;
-    const logs: Logs = {
+    const at = (slot: number): Entry => ({ slot, client, session: 0, sequence: slot, effect: 'applied' }) as Entry;
+    const logs: Omit<Learners, 'askWithSlot'> = {
       subscribe: (_, { from = 0, signal }) =>
         streamOf([signal], async function* () {
           for (let slot = from; ; slot++) yield await Promise.resolve(at(slot));
@@ -508,7 +509,7 @@ describe('a consumer', () => {
         return Promise.resolve(client === '' ? { entries: [], first: 1 } : { entries: [at(from)], first: 0 });
       },
     };
-    const it = new StoredConsumer(raw, logs, name, { log: 'jobs' });
+    const it = new StoredConsumer(raw, logSource(logs, 'jobs'), name, {});
     return { it, entries: it[Symbol.asyncIterator]() };
   }
   const EFFECT = { then: [{ put: 'effect', value: '' }] };
@@ -546,8 +547,10 @@ describe('a consumer', () => {
 
   test('that has not reached a learner yet keeps the usual time limit, so that a wrong address is an error', async () => {
     await commitNext();
-    const read = jest.fn<Logs['read']>().mockRejectedValue(new ClientError('UNAVAILABLE', 'nobody answers', 'none'));
-    const it = new StoredConsumer(raw, { read } as unknown as Logs, 'c', { log: 'jobs' });
+    const read = jest
+      .fn<Learners['read']>()
+      .mockRejectedValue(new ClientError('UNAVAILABLE', 'nobody answers', 'none'));
+    const it = new StoredConsumer(raw, logSource({ read }, 'jobs'), 'c', {});
     await expect(it[Symbol.asyncIterator]().next()).rejects.toThrow('nobody answers');
     expect(read.mock.calls[0]?.[1].timeoutMs).toBeUndefined();
   });
