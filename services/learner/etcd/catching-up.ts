@@ -31,7 +31,8 @@ export class CatchingUp {
     do {
       const end = clock.now() + lookMs;
       try {
-        return await this.#node.ready(lookMs);
+        await this.#node.ready(lookMs);
+        return;
       } catch {
         if (this.#node.isStopped) return;
         await sleep(clock, end - clock.now());

@@ -355,7 +355,7 @@ describe('a server', () => {
   });
 
   test('answers no connection before it opens, and then serves those that have waited', async () => {
-    const { promise: opening, resolve: open } = Promise.withResolvers<void>();
+    const { promise: opening, resolve: open } = Promise.withResolvers();
     const [server, other] = [await start({}, { opening }), await start()];
     const client = new RawClient(server.port);
     client.send(rawCall(1, Echo.say.path), request(1, Buffer.from('{"say":"early"}')));
