@@ -80,7 +80,7 @@ const STORES: readonly Step[] = [
   ['operator', 'store move copy default', /copy is in group default/],
   ['reader', 'store list', /copy/],
   ['client', 'snapshot save $DIR/saved', /holds a snapshot/],
-  ['client', 'snapshot status $DIR/saved', /holds .* keys?, /],
+  ['nobody', 'snapshot status $DIR/saved', /holds .* keys?, /],
   ['operator', 'snapshot restore $DIR/saved --endpoint $COPY', /1 key/],
   ['client', 'kv del greeting --endpoint $COPY', /1 key/],
   ['operator', 'import --replace --to $COPY --from $STORE $FROM_TLS', /1 key/],
