@@ -63,8 +63,8 @@ export class SimAcceptor extends SimNode {
   hasSpoken = false;
   /** What runs once the disk is read. */
   own: Configurations | undefined;
-  /** A crash between two effects does not clear it, because the shipped code still runs to the end of its call. */
-  #members: Configurations['members'] | undefined;
+  /** Like `own`, but a crash between two effects does not clear it: the shipped code still runs to the end of its call. */
+  #lastRun: Configurations | undefined;
   /** The numbers of the configuration that its streams are of, and of the one in which it began to speak last. */
   #streamsOf = 1;
   #spokeIn = 0;
@@ -318,7 +318,7 @@ export class SimAcceptor extends SimNode {
     const { world, disk } = this;
     watchAnswers(this, own);
     this.own = own;
-    this.#members = own.members;
+    this.#lastRun = own;
     [this.#streamsOf, this.#spokeIn] = [this.number, 0];
     this.#positionAtStart = this.journal?.newest ?? -1;
     own.start();
@@ -402,10 +402,11 @@ export class SimAcceptor extends SimNode {
       },
       later: () => this.own?.later,
       core: () => {
-        if (this.#core === undefined) throw new SynodError('UNAVAILABLE', 'it is no member');
-        return this.#core;
+        const core = this.#lastRun?.core;
+        if (core === undefined) throw new SynodError('UNAVAILABLE', 'it is no member');
+        return core;
       },
-      members: () => this.#members as Configurations['members'],
+      members: () => (this.#lastRun as Configurations).members,
       windowBytes: limits.windowBytes,
       timing: DEFAULT_TIMING,
       clock: this.clock(),

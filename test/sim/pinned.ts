@@ -61,4 +61,8 @@ export const PINNED: readonly PinnedSeed[] = [
     seed: 4492,
     why: 'on a slow network, the last two acceptors outbid each other for ever, so neither changed the configuration or the list of members',
   },
+  {
+    seed: 3082,
+    why: 'a simulated acceptor crashed between two messages, and the rest of its call found no journal',
+  },
 ];
