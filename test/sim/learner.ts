@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { compareBytes } from '../../shared/base/batch.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { FINISH_SLOTS } from '../../shared/paxos/learner-options.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { CLIENT_KEY_BYTES } from '../../shared/machine/client-id.ts';
 import { counters } from '../../shared/machine/counters.ts';
@@ -42,6 +43,8 @@ const COMMIT_MS = 1.5;
 const FLUSH_MS = 5;
 /** The longest pause within a command of the store. Milliseconds. */
 const PAUSE_MS = 40;
+/** The delays of an impatient learner's requests. A leader ignores those that come while it still tries an earlier one. */
+const IMPATIENT_MS = [0, 500, 1_000];
 const READ_MS = 1_500;
 const SESSIONS_MS = 200;
 /** A stream that loses a message breaks, and is opened again within this time. Milliseconds. */
@@ -404,16 +407,12 @@ export class SimLearner extends SimNode {
         if (this.#node !== undefined) this.#serveStore(this.#node);
       },
       copy: (from, question) => this.#copy(from, { ...question, layout: COPY_LAYOUT }),
-      fillGap: (log, from, to) => {
-        const proposer = prng.pick(world.proposers);
-        this.send(proposer, () => {
-          proposer.post({ kind: 'finish', log, from, to });
-        });
-      },
+      fillGap: (log, from, to) => this.#askToFinish(log, from, to),
       lateBecause: () => 'it is being written',
       note: (note) => {
         world.watch?.noted(this.name, note);
         world.note(this.name, note);
+        if (note.kind === 'gap' && world.setup.isImpatient === true) this.#askImpatiently(note);
       },
       onTransaction: () => undefined,
       onCopied: (outcome) => {
@@ -424,6 +423,22 @@ export class SimLearner extends SimNode {
         if (this.lives(start)) world.fail(error);
       },
     };
+  }
+
+  #askToFinish(log: string, from: number, to: number): void {
+    const proposer = this.prng.pick(this.world.proposers);
+    this.send(proposer, () => {
+      proposer.post({ kind: 'finish', log, from, to });
+    });
+  }
+
+  /**
+   * A learner asks a proposer to finish a gap only after acceptors and learners have failed to fill it, which is rare.
+   * These requests start at slot 0, so that a leader is asked repeatedly for slots that an earlier leader sent.
+   */
+  #askImpatiently({ log, to }: { log: string; to: number }): void {
+    if (this.world.schedule.now >= this.world.setup.faultsMs) return;
+    for (const ms of IMPATIENT_MS) this.later(ms, () => this.#askToFinish(log, 0, Math.min(to, FINISH_SLOTS)));
   }
 
   /** A pause within a command of the store takes time, so that reads, saves and crashes can fall into it. */

@@ -44,6 +44,8 @@ export interface Setup {
   readonly barely: boolean;
   /** Most Accepts that finish slots below a watermark are lost, so that leaders are asked for the same slots again. */
   readonly losesFinishing?: boolean;
+  /** Learners ask a proposer to finish slots as soon as they have a gap. */
+  readonly isImpatient?: boolean;
   /** The settings name the learners by DNS, which lists only those that run. */
   readonly hasDns?: boolean;
   readonly zones?: Zones;
@@ -182,7 +184,7 @@ function drawPlain(seed: number): Plan {
   const isGrouped = hasGroups(seed) && !losesMachines(seed);
   const setup = {
     ...drawSetup(prng),
-    losesFinishing: new Prng(seed ^ FINISHING_STREAM).chance(0.15),
+    ...drawFinishing(new Prng(seed ^ FINISHING_STREAM)),
     ...drawQuorums(new Prng(seed ^ QUORUM_STREAM)),
     ...(losesMachines(seed) && drawMachines(new Prng(seed ^ MACHINES_STREAM))),
     ...(isGrouped && { hasGroups: true, learners: seed % 2 === 0 ? 4 : 5, faultsMs: 4_500, barely: false }),
@@ -217,6 +219,12 @@ function drawPlain(seed: number): Plan {
   const fewer = parts.filter(({ kind }) => !ORDINARY.has(kind) || store.chance(0.3));
   drawStore(store, setup, fewer);
   return { seed, setup, parts: inTime(fewer) };
+}
+
+/** Only some of these seeds have impatient learners, because the extra requests could hide a learner that never asks. */
+function drawFinishing(prng: Prng): Pick<Setup, 'losesFinishing' | 'isImpatient'> {
+  const losesFinishing = prng.chance(0.15);
+  return { losesFinishing, isImpatient: losesFinishing && prng.chance(0.5) };
 }
 
 function drawMachines(prng: Prng): Pick<Setup, 'acceptors' | 'quorums' | 'learners'> {
