@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Folder } from '../support/released.ts';
 import type { Io } from '../../services/cli/io.ts';
-import { seeThrough } from '../../services/cli/restore/ended.ts';
+import { superviseChild } from '../../services/cli/restore/ended.ts';
 import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
@@ -259,7 +259,9 @@ test.each([
 ])('a child that aborts with "%s" is explained by "%s"', async (said, why) => {
   const io = { signal: new AbortController().signal } as Io;
   const child = Promise.resolve({ end: 'SIGABRT', said, made: [] } as const);
-  await expect(seeThrough(child, io, { folders: [folder], remedy: '', undo: () => undefined })).rejects.toThrow(why);
+  await expect(superviseChild(child, io, { folders: [folder], remedy: '', undo: () => undefined })).rejects.toThrow(
+    why,
+  );
 });
 
 test('a heap that is too small is named, with the setting to raise, and no file is left', async () => {

@@ -6,7 +6,7 @@ import { logOfStore, wayTo } from '../../../shared/backup/store-at.ts';
 import type { StoreQuestion } from '../../../shared/backup/store-at.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { planOf } from '../restore/plan.ts';
+import { parsePlan } from '../restore/plan.ts';
 import type { RestoreOptions } from '../restore/plan.ts';
 
 export async function checkRestore(
@@ -16,7 +16,7 @@ export async function checkRestore(
   io: Io,
 ): Promise<number> {
   // This refuses wrong flags for the new cluster.
-  if (options.into !== undefined) planOf({ cluster: 'new', ...options });
+  if (options.into !== undefined) parsePlan({ cluster: 'new', ...options });
   const { point } = question;
   const way = await wayTo(catalog, point, await logOfStore(catalog, question));
   // All checksums are checked either way. Only a revision needs a replay, of its store, to be found.

@@ -18,7 +18,7 @@ import { EXIT, nothingDone } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { describePlaced, listStores, placeStores } from '../restore/stores.ts';
 import type { PlacedStore } from '../restore/stores.ts';
-import { planOf, requireEmpty } from '../restore/plan.ts';
+import { parsePlan, requireEmpty } from '../restore/plan.ts';
 import type { RestoreOptions } from '../restore/plan.ts';
 import { copyRows, finishReopened, writeCluster } from '../restore/write.ts';
 import type { Fill, Filled } from '../restore/write.ts';
@@ -29,7 +29,7 @@ export async function restoreAsCluster(
   options: RestoreOptions,
   io: Io,
 ): Promise<number> {
-  const plan = planOf({ cluster: 'new', ...options });
+  const plan = parsePlan({ cluster: 'new', ...options });
   const { learner = 1 } = plan;
   // R7: members of two clusters with one id would take one another for their own.
   if (plan.cluster === catalog.cluster)
@@ -43,7 +43,7 @@ export async function restoreAsCluster(
       catalog,
       { ...question, ...way, into: { folder, identity } },
       async ({ store, point, replay }) => {
-        const filled = { ...(await contentsOf(store, replay.placements)), reached };
+        const filled = { ...(await prepareContents(store, replay.placements)), reached };
         if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
           throw new SynodError('OUT_OF_RANGE', 'the store was deleted right after that revision: use --into-store');
         const stores = [...filled.ends.keys()].filter(isStoreLog);
@@ -73,7 +73,7 @@ export async function restoreAsCluster(
   return EXIT.ok;
 }
 
-async function contentsOf(store: Replica, placements: readonly Placement[]): Promise<Filled> {
+async function prepareContents(store: Replica, placements: readonly Placement[]): Promise<Filled> {
   // A learner may apply the first command of a store before the one that creates it.
   const last = store.view(STORES_LOG, lastStoreIn);
   for (const log of [...store.names()]) if ((storeNumber(log) ?? 0) > last) store.end(log);

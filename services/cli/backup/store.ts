@@ -40,7 +40,7 @@ export async function restoreAsStore(
   await withClient(context, ['learner'], (client) => listedBy(client));
   return withStoreAt(catalog, question, async (found, log, entry, group) => {
     const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
-    const endpoint = (await urlsOf(options.name, entry, group, context)).join(',');
+    const endpoint = (await findOrCreateStore(options.name, entry, group, context)).join(',');
     const [time, { revision }] = [isoTime(found.time), found];
     io.out(
       context.json
@@ -65,7 +65,7 @@ function* recordsOf(found: StoreAt, reached: number): Generator<Recorded> {
  * If there is no store of that name, it is created like the source: with its limits, its owner and authority, and in its group if the cluster
  * has that. One that exists keeps its own. `source` is undefined if the store was not on the list at the point that is restored.
  */
-async function urlsOf(
+async function findOrCreateStore(
   name: string,
   source: StoreEntry | undefined,
   group: string,

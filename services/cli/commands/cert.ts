@@ -15,7 +15,7 @@ import { ClusterDirectory } from '../../../shared/ops/directory/directory.ts';
 import { holderOf, parseMembers } from '../../../shared/ops/directory/members.ts';
 import { inspect } from '../../../shared/ops/cert/inspect.ts';
 import type { Report } from '../../../shared/ops/cert/inspect.ts';
-import { domainOf, hostsOf, isMemberName } from '../../../shared/ops/cert/names.ts';
+import { trustDomain, normalizeHosts, isMemberName } from '../../../shared/ops/cert/names.ts';
 import { certificatesIn, clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
 import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
@@ -47,7 +47,7 @@ export async function initCertificates(options: CertOptions, io: Io): Promise<nu
   const keys = openKeys(options);
   if (cluster === undefined)
     throw new UsageError('--cluster ID is needed: the id of the cluster, as its members have it');
-  domainOf(cluster);
+  trustDomain(cluster);
   const days = daysOf(options);
   const holders = [...listedMembers(options), holderFor('operator/admin'), holderFor('client/app')];
   const names = [AUTHORITY, ...holders.map(({ name }) => name)];
@@ -76,7 +76,8 @@ export async function initCertificates(options: CertOptions, io: Io): Promise<nu
 export async function issueNamed(ids: readonly string[], options: CertOptions, io: Io): Promise<number> {
   const keys = openKeys(options);
   const days = daysOf(options);
-  const hosts = options.hosts === undefined ? undefined : hostsOf(options.hosts.split(',').map((each) => each.trim()));
+  const hosts =
+    options.hosts === undefined ? undefined : normalizeHosts(options.hosts.split(',').map((each) => each.trim()));
   const person = ids.find((id) => !isMemberName(id));
   if (person !== undefined && hosts !== undefined)
     throw new UsageError(`--hosts is only for members, and ${person} is none: make its certificate without`);

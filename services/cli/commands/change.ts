@@ -8,19 +8,19 @@ import { localClusters } from '../../../shared/client/local-clusters.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../shared/ops/configuration/operator.ts';
 import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/ops/configuration/acceptors.ts';
-import { examined } from '../../../shared/ops/configuration/examined.ts';
+import { examinePlan } from '../../../shared/ops/configuration/examined.ts';
 import {
   agreeingText,
   doneLines,
   historyLines,
-  machineLossesOf,
-  outNow,
-  outThen,
+  survivableMachineLosses,
+  nonVotingBefore,
+  nonVotingAfter,
   planLines,
   progressLines,
   risksOf,
   warningsOf,
-  whenOf,
+  formatChangeTime,
 } from '../../../shared/ops/configuration/words.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
@@ -52,7 +52,7 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
   const wish = wishOf(verb, args, options);
   const acceptors = acceptorsOf(context, io.signal);
   const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context));
-  const plan = 'successor' in planned ? await examined(planned, context) : planned;
+  const plan = 'successor' in planned ? await examinePlan(planned, context) : planned;
   if (json) io.out(JSON.stringify('successor' in plan ? plannedJson(plan) : { stage: 'found', configuration: plan }));
   else for (const line of 'successor' in plan ? planLines(plan) : foundLines(plan, wish)) io.out(showLine(line));
   if (options.dryRun === true) return OK;
@@ -69,7 +69,7 @@ export async function changeAcceptors(
   const { io, json } = context;
   const acceptors = acceptorsOf(context, io.signal);
   const planned = await acceptors.plan(wish);
-  const plan = 'successor' in planned ? await examined(planned, context) : planned;
+  const plan = 'successor' in planned ? await examinePlan(planned, context) : planned;
   if ('successor' in plan && !json) for (const warning of warningsOf(plan)) io.out(showLine(`Warning: ${warning}`));
   await carryOut(plan, acceptors, { yes: true, force }, context);
 }
@@ -141,17 +141,17 @@ function idOf(given: string): number {
 function plannedJson(plan: Plan): object {
   const { present, successor } = plan;
   const survives = {
-    before: machineLossesOf(plan, present),
-    beforeNow: machineLossesOf(plan, present, outNow(plan)),
-    after: machineLossesOf(plan, successor),
-    afterNow: machineLossesOf(plan, successor, outThen(plan)),
+    before: survivableMachineLosses(plan, present),
+    beforeNow: survivableMachineLosses(plan, present, nonVotingBefore(plan)),
+    after: survivableMachineLosses(plan, successor),
+    afterNow: survivableMachineLosses(plan, successor, nonVotingAfter(plan)),
   };
   return { stage: 'planned', ...plan, survives, warnings: warningsOf(plan) };
 }
 
 function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
   return [
-    `That was the last change: configuration ${last.number}, by ${last.by} at ${whenOf(last) ?? '–'}. Nothing new is begun.`,
+    `That was the last change: configuration ${last.number}, by ${last.by} at ${formatChangeTime(last) ?? '–'}. Nothing new is begun.`,
     ...(replace.length === 0
       ? []
       : ['To replace a disk once more, start its acceptor with an empty data directory first.']),

@@ -12,7 +12,7 @@ import { OK } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { TerminalTeller } from '../demo/teller.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { svgOf } from '../trace/svg.ts';
+import { renderSvg } from '../trace/svg.ts';
 import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
 
 export interface DemoOptions extends CommonOptions {
@@ -58,5 +58,5 @@ export async function demo(name: string, options: DemoOptions, given: Context, k
 }
 
 function writePicture(file: string, title: string, { picture, lanes }: Stage): void {
-  writeSvgFile(file, svgOf(picture.scenes(), { title: title.replace(/\.$/, ''), lanes, notes: picture.notes() }));
+  writeSvgFile(file, renderSvg(picture.scenes(), { title: title.replace(/\.$/, ''), lanes, notes: picture.notes() }));
 }

@@ -14,7 +14,7 @@ import { apiOf, ofAccount } from '../../../shared/process/kubernetes.ts';
 import { initialise } from '../../../shared/ops/init.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { hostsOf } from '../../../shared/ops/cert/names.ts';
+import { normalizeHosts } from '../../../shared/ops/cert/names.ts';
 import type { Files } from '../../../shared/ops/cert/keys.ts';
 import { idFormOf } from '../../../shared/ops/cert/provide.ts';
 import { adoptRestored } from '../../../shared/ops/directory/changes.ts';
@@ -114,7 +114,7 @@ async function siteOf(options: InitOptions, { env }: Io): Promise<Site> {
   if ((dir === '') === (secret === ''))
     throw new UsageError('give either --dir DIR, the folder for the record and the keys, or on Kubernetes --secret');
   const common = {
-    hosts: hostsOf(options.hosts?.split(',').map((each) => each.trim()) ?? []),
+    hosts: normalizeHosts(options.hosts?.split(',').map((each) => each.trim()) ?? []),
     console: `${options.console}/console`,
   };
   if (restored !== undefined && (secret !== '' || options.cluster))

@@ -19,11 +19,11 @@ import { jsonKey, readKey, showKey } from '../store/shown.ts';
 import { parseTime } from '../time.ts';
 import type { FromOptions } from '../undo/from-backup.ts';
 import { findRevisionAt, keysAt, listWrittenKeys } from '../undo/from-history.ts';
-import { stepsOf } from '../undo/plan.ts';
+import { planSteps } from '../undo/plan.ts';
 import type { Keys, Step } from '../undo/plan.ts';
 import { Spool } from '../undo/spool.ts';
-import { transactionOf, write } from '../undo/writes.ts';
-import type { Hindrance } from '../undo/writes.ts';
+import { buildTransaction, write } from '../undo/writes.ts';
+import type { WriteFailure } from '../undo/writes.ts';
 
 interface UndoOptions extends FromOptions {
   readonly to?: string;
@@ -47,7 +47,7 @@ interface Plan extends Counts {
   readonly revision: number;
 }
 
-const HINDRANCES: Readonly<Record<Hindrance, string>> = {
+const HINDRANCES: Readonly<Record<WriteFailure, string>> = {
   changed: 'it changed after it was shown',
   'lease-ended': 'its lease ended after it was shown',
   'too-large': 'it is too large for a write with a condition: use synodctl kv put',
@@ -69,7 +69,7 @@ export async function undoKeys(options: UndoOptions, context: StoreContext): Pro
       const { revision } = await header();
       const after = reverted ?? revision;
       const rewritten = await listWrittenKeys(client, span, { after, until: revision }, io.signal);
-      const steps = stepsOf(client, { past, present: at(after), rewritten }, options.withoutLease === true);
+      const steps = planSteps(client, { past, present: at(after), rewritten }, options.withoutLease === true);
       return { ...(await showSteps(steps, spool, context)), revision: Number(revision) };
     };
     const showFrom = async (): Promise<Plan> => {
@@ -126,7 +126,7 @@ async function showSteps(batches: AsyncIterable<Step[]>, spool: Spool, { io, jso
       counts[step.type]++;
       io.out(json ? JSON.stringify(jsonStep(step)) : stepLine(step));
     }
-    await spool.add(transactionOf(steps));
+    await spool.add(buildTransaction(steps));
   }
   return counts;
 }

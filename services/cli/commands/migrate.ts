@@ -15,12 +15,12 @@ import { misfitError, misfitLine, tooLarge } from '../store/fitting.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
-import { isRestorable, placeOf, saveEtcdSnapshot, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
+import { isRestorable, resolveTarget, saveEtcdSnapshot, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import type { CheckOptions } from '../store/snapshot-file.ts';
-import { mayHaveV2Keys, originOf, positionOf, recordsOf } from '../store/source.ts';
+import { mayHaveV2Keys, fetchOrigin, fetchPosition, fetchRecords } from '../store/source.ts';
 import { mirror } from '../mirror/mirror.ts';
 import type { Mirrored } from '../mirror/mirror.ts';
-import { switchOf } from '../mirror/switch.ts';
+import { parseSwitch } from '../mirror/switch.ts';
 import type { SwitchOptions } from '../mirror/switch.ts';
 import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 
@@ -57,7 +57,7 @@ export async function saveStore(path: string, options: SaveOptions, context: Sto
   if (options.rootPasswordFile !== undefined) throw new UsageError('--root-password-file needs --format etcd');
   const { io, json, place } = context;
   // The save renames a new file over the old one, and a name such as /dev/stdout then still leads to the old one.
-  const saved = await placeOf(path);
+  const saved = await resolveTarget(path);
   const bytes = await aloud(
     io,
     withStore(place, (client) => saveSnapshot(client, path, io.signal)),
@@ -109,7 +109,7 @@ export async function restoreStore(
 
 export async function importStore(options: ImportOptions, io: Io): Promise<number> {
   const source = sourceOf(options, io);
-  const switching = await switchOf(options);
+  const switching = await parseSwitch(options);
   const { to, toUser, ...rest } = options;
   const target = await storeContextOf({ ...rest, ...(to === undefined ? {} : { endpoint: to }), user: toUser }, io);
   const how = await copyOptionsOf(options, io, [source.user, target.place.user]);
@@ -131,11 +131,11 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
 }
 
 async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, context: StoreContext): Promise<Copied> {
-  const origin = await originOf(from);
+  const origin = await fetchOrigin(from);
   if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
   async function* records(): AsyncGenerator<Recorded, void, undefined> {
     let unread = 0;
-    yield* recordsOf(from, origin, (key) => {
+    yield* fetchRecords(from, origin, (key) => {
       unread++;
       context.io.err(misfitLine(tooLarge(key)));
     });
@@ -157,12 +157,12 @@ export async function copyOptionsOf(
 /** A store that was copied into itself would lose what is written meanwhile. */
 async function requireOther(from: StoreClient, to: StoreClient): Promise<void> {
   // The cause of a refusal shows again when the copy begins.
-  const before = await positionOf(to).catch((error: unknown) => {
+  const before = await fetchPosition(to).catch((error: unknown) => {
     if (!(error instanceof ClientError) || error.silent || error.unreachable) throw error;
   });
-  const { store, revision } = await originOf(from);
+  const { store, revision } = await fetchOrigin(from);
   // Clusters of one name look alike, but hardly at the same revision.
-  if (store === before?.store && revision >= before.revision && revision <= (await positionOf(to)).revision)
+  if (store === before?.store && revision >= before.revision && revision <= (await fetchPosition(to)).revision)
     throw new UsageError(
       '--from and --to are the same store; --to names the store that is written. If they are two clusters with one id, at one revision by chance, put a key into one of them first',
     );

@@ -14,15 +14,15 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
 import { START_WITH } from '../../../shared/client/local-ports.ts';
-import { seeThrough } from '../restore/ended.ts';
+import { superviseChild } from '../restore/ended.ts';
 import { describePlaced } from '../restore/stores.ts';
-import { planOf, requireEmpty } from '../restore/plan.ts';
+import { parsePlan, requireEmpty } from '../restore/plan.ts';
 import type { Plan, RestoreOptions } from '../restore/plan.ts';
 import { RELIST } from '../restore/relist.ts';
 import type { Relisted } from '../restore/relist.ts';
-import { openSource, parseFolders } from '../restore/source.ts';
+import { openSource, parseDirectories } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
-import { copying, isLocal, undoCluster, writeCluster } from '../restore/write.ts';
+import { fillFromSource, isLocal, undoCluster, writeCluster } from '../restore/write.ts';
 import { table } from '../../../shared/ops/table.ts';
 import { shellName, shellText, showName } from '../../../shared/ops/text.ts';
 
@@ -36,9 +36,9 @@ const ABOUT_DISPUTES = [
 ];
 
 export async function restoreCluster(given: string, options: RestoreOptions, io: Io): Promise<number> {
-  const folders = parseFolders(given);
+  const folders = parseDirectories(given);
   const [folder = given] = folders;
-  const plan = options.dryRun === true ? undefined : planOf(options);
+  const plan = options.dryRun === true ? undefined : parsePlan(options);
   const isJson = options.json === true;
   if (plan !== undefined && options.yes !== true && (isJson || io.piped))
     throw new UsageError(
@@ -47,7 +47,7 @@ export async function restoreCluster(given: string, options: RestoreOptions, io:
   if (plan !== undefined && folders.some((each) => `${resolve(plan.into)}${sep}`.startsWith(`${resolve(each)}${sep}`)))
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
   if (io.apart !== undefined)
-    return seeThrough(io.apart(), io, { folders, remedy: remedyOf(options), undo: undoCluster });
+    return superviseChild(io.apart(), io, { folders, remedy: remedyOf(options), undo: undoCluster });
   const source = await openSource(folders, options);
   try {
     const { identity } = source.store;
@@ -73,7 +73,7 @@ export async function restoreCluster(given: string, options: RestoreOptions, io:
       for (const line of [...holdings(folder, identity, source), '', ...missing(plan, options)]) io.out(line);
     if (options.yes !== true) await confirm(plan, io);
     io.changing?.();
-    await writeCluster(plan, copying(source), learner, io);
+    await writeCluster(plan, fillFromSource(source), learner, io);
     if (isJson) io.out(JSON.stringify(resultOf(plan, learner, identity, source)));
     else for (const line of ['', ...describePlaced(source.placed), ...next(plan, learner)]) io.out(line);
     return EXIT.ok;

@@ -18,9 +18,9 @@ import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { seeThrough } from '../restore/ended.ts';
+import { superviseChild } from '../restore/ended.ts';
 import { Salvage } from '../restore/salvage.ts';
-import { disputedIn, holdFolder } from '../restore/source.ts';
+import { disputedIn, lockLearnerDirectory } from '../restore/source.ts';
 import { saveRecords } from '../store/snapshot-file.ts';
 
 const REMEDY = 'Nothing can be salvaged from it: try the folder of another learner';
@@ -54,8 +54,8 @@ export async function salvageStore(folder: string, file: string, options: Salvag
     for (const part of parts) rmSync(part, { force: true });
     return existsSync(file) ? `the writing of ${file}` : undefined;
   };
-  if (io.apart !== undefined) return seeThrough(io.apart(), io, { folders: [folder], remedy: REMEDY, undo });
-  const lock = await holdFolder(folder);
+  if (io.apart !== undefined) return superviseChild(io.apart(), io, { folders: [folder], remedy: REMEDY, undo });
+  const lock = await lockLearnerDirectory(folder);
   const report = await salvage(folder, storeLog(Number(number)), file, io).finally(() => lock.release());
   if (json) io.out(JSON.stringify(report));
   else for (const line of linesOf(report)) io.out(showLine(line));

@@ -17,7 +17,7 @@ import { droppedLine, jsonLine } from '../../../shared/ops/trace/recording.ts';
 import { describe, logText } from '../../../shared/ops/trace/words.ts';
 import { lanesOf, Rows } from '../../../shared/ops/trace/rows.ts';
 import type { Row } from '../../../shared/ops/trace/rows.ts';
-import { sceneOf, svgOf } from '../trace/svg.ts';
+import { sceneOf, renderSvg } from '../trace/svg.ts';
 import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
 import { parseValue } from '../../../shared/ops/values.ts';
 import { ROLES } from '../../../shared/ops/endpoints.ts';
@@ -213,7 +213,7 @@ class Output {
     const title = `What happened${this.#log === undefined ? '' : ` in log ${showName(this.#log)}`}`;
     const lanes = lanesOf(this.#members);
     const done = this.#options.propose === undefined ? undefined : 'the value is chosen';
-    writeSvgFile(svg, svgOf([sceneOf(this.#kept)], { title, lanes, notes }), done);
+    writeSvgFile(svg, renderSvg([sceneOf(this.#kept)], { title, lanes, notes }), done);
     this.#context.io.err(`${showName(svg)}: ${this.#kept.length} rows`);
   }
 

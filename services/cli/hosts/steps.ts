@@ -91,7 +91,7 @@ export class Steps {
     const { add, remove, renew, quorum, force } = this.#change;
     const { present } = await acceptors.look();
     const isMember = (id: number): boolean => idsOf(present).includes(id);
-    const wish = {
+    const wanted = {
       add: add.flatMap(({ role, id, address }) =>
         role === 'acceptor' && !isMember(id) ? { acceptor: id, address } : [],
       ),
@@ -100,8 +100,9 @@ export class Steps {
       quorum,
     };
     const isNew =
-      wish.add.length + wish.remove.length + wish.replace.length > 0 || (quorum ?? present.quorum) !== present.quorum;
-    if (isNew) await changeAcceptors(wish, { force }, context);
+      wanted.add.length + wanted.remove.length + wanted.replace.length > 0 ||
+      (quorum ?? present.quorum) !== present.quorum;
+    if (isNew) await changeAcceptors(wanted, { force }, context);
     else await acceptors.done(present);
     // Once all first acceptors are gone, a role that starts finds the others only through a learner that knows them.
     const seen = await acceptors.look();

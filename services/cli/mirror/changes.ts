@@ -7,9 +7,9 @@ import { ALL_KEYS } from '../../../shared/client/store/keys.ts';
 import { followRevisions } from '../../../shared/client/store/watching.ts';
 import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { leaseIdsOf, revisionOf } from '../store/source.ts';
+import { fetchLeaseIds, fetchRevision } from '../store/source.ts';
 
-export interface Stretch {
+export interface RevisionRange {
   readonly after: bigint;
   /** Default: no end. Then the source is waited for, however long it is away. */
   readonly upTo?: bigint;
@@ -18,11 +18,14 @@ export interface Stretch {
 }
 
 /** In lists of whole revisions. Throws a CompactedError if the source no longer tells all of them. */
-export async function* changesOf(source: StoreClient, stretch: Stretch): AsyncGenerator<Event[], void, undefined> {
-  let { after } = stretch;
+export async function* followChanges(
+  source: StoreClient,
+  range: RevisionRange,
+): AsyncGenerator<Event[], void, undefined> {
+  let { after } = range;
   for (let mayBeToken = true; ; mayBeToken = false)
     try {
-      for await (const events of watched(source, { ...stretch, after })) {
+      for await (const events of watchWithoutGaps(source, { ...range, after })) {
         const last = events.at(-1);
         if (last !== undefined) after = revisionIn(last);
         // A watch that is refused gives no list at all.
@@ -33,13 +36,13 @@ export async function* changesOf(source: StoreClient, stretch: Stretch): AsyncGe
     } catch (error) {
       if (!mayBeToken || !hasReason(error, 'permission-denied')) throw error;
       // That is what etcd 3.4 says to a watch whose token has ended. A read hears the true cause, and logs in again.
-      await revisionOf(source);
+      await fetchRevision(source);
     }
 }
 
-async function* watched(
+async function* watchWithoutGaps(
   source: StoreClient,
-  { after, upTo, ...options }: Stretch,
+  { after, upTo, ...options }: RevisionRange,
 ): AsyncGenerator<Event[], void, undefined> {
   if (after === upTo) return;
   let last = after;
@@ -62,10 +65,10 @@ export function revisionIn({ kv }: Event): bigint {
 }
 
 /** The first key that a client has changed. Leases end by themselves once their holders are stopped: that is no write. */
-export async function firstWriteIn(source: StoreClient, stretch: Stretch): Promise<KeyValue | undefined> {
-  if (stretch.after === stretch.upTo) return undefined;
-  const alive = new Set((await leaseIdsOf(source)).map(idKey));
-  for await (const events of changesOf(source, { ...stretch, prevKv: true }))
+export async function findFirstWrite(source: StoreClient, range: RevisionRange): Promise<KeyValue | undefined> {
+  if (range.after === range.upTo) return undefined;
+  const alive = new Set((await fetchLeaseIds(source)).map(idKey));
+  for await (const events of followChanges(source, { ...range, prevKv: true }))
     for (const { type, kv = KeyValue.create(), prevKv } of events) {
       const lease = prevKv?.lease ?? 0n;
       if (type !== Event_EventType.DELETE || lease === 0n || alive.has(idKey(lease))) return kv;

@@ -4,13 +4,13 @@ import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts'
 import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { progressOf } from '../store/copy.ts';
+import { progressReporter } from '../store/copy.ts';
 import { KEY_VALUE_BYTES_MAX, misfitLine, tooLarge } from '../store/fitting.ts';
 import type { Installer } from '../store/installer.ts';
 import type { StoreContext } from '../store/place.ts';
 import type { Origin } from '../store/source.ts';
-import { changesOf, revisionIn } from './changes.ts';
-import type { Stretch } from './changes.ts';
+import { followChanges, revisionIn } from './changes.ts';
+import type { RevisionRange } from './changes.ts';
 
 export class MirroredKeys {
   /** Of the source. The installer has all of this revision. */
@@ -33,7 +33,7 @@ export class MirroredKeys {
 
   /** Stages the keys of the first revision. They go as changes, because their leases come only at the switch. */
   async copy(): Promise<void> {
-    const sayProgress = progressOf(this.#context);
+    const reportProgress = progressReporter(this.#context);
     const counts = { keys: 0, bytes: 0 };
     const onTooLarge = (key: Uint8Array): void => {
       this.#refuse(key);
@@ -46,13 +46,13 @@ export class MirroredKeys {
         counts.keys++;
         counts.bytes += kv.key.length + kv.value.length;
       }
-      sayProgress(counts);
+      reportProgress(counts);
     }
   }
 
   /** Stages what has changed since. Its signal ends it between two revisions, so it can be called again. */
-  async follow(stretch: Omit<Stretch, 'after'>): Promise<void> {
-    for await (const events of changesOf(this.#source, { ...stretch, after: this.revision })) {
+  async follow(range: Omit<RevisionRange, 'after'>): Promise<void> {
+    for await (const events of followChanges(this.#source, { ...range, after: this.revision })) {
       for (const { type, kv = KeyValue.create() } of events) {
         await this.#stage(type, kv);
         if (type === Event_EventType.DELETE) this.count--;

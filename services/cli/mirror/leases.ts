@@ -12,7 +12,7 @@ import { realClock } from '../../../shared/process/clock.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreContext } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
-import { leaseIdsOf, LEASES_AT_ONCE } from '../store/source.ts';
+import { fetchLeaseIds, LEASES_AT_ONCE } from '../store/source.ts';
 
 /**
  * The switch does not wait for leases that were granted for longer than this, in seconds. Kubernetes gives its events
@@ -47,7 +47,7 @@ export async function findRenewedLeases(
 ): Promise<string[]> {
   const { io, json } = context;
   const renewed: string[] = [];
-  const all = await readLeases(source, await leaseIdsOf(source), true);
+  const all = await readLeases(source, await fetchLeaseIds(source), true);
   let watched = all.filter(({ keys }) => keys !== undefined);
   await sleep(realClock, quietMs, io.signal);
   for (let round = 0; ; round++) {

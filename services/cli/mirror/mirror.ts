@@ -14,18 +14,18 @@ import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { countText, showLine } from '../../../shared/ops/text.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { installed, PROGRESS_MS, transfer } from '../store/copy.ts';
+import { runInstall, PROGRESS_MS, transfer } from '../store/copy.ts';
 import type { Copied, CopyOptions, Transferred } from '../store/copy.ts';
 import { Fitting } from '../store/fitting.ts';
 import type { Installer } from '../store/installer.ts';
 import type { StoreContext } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
-import { leaseIdsOf, leasesOf, originOf, revisionOf } from '../store/source.ts';
-import { firstWriteIn } from './changes.ts';
+import { fetchLeaseIds, fetchLeases, fetchOrigin, fetchRevision } from '../store/source.ts';
+import { findFirstWrite } from './changes.ts';
 import { MirroredKeys } from './keys.ts';
 import { findRenewedLeases } from './leases.ts';
 import type { Switch } from './switch.ts';
-import { usersOf, versionOf } from './users.ts';
+import { fetchUsers, fetchAuthVersion } from './users.ts';
 import type { Users } from './users.ts';
 
 export interface Mirrored extends Omit<Copied, 'bytes'> {
@@ -34,7 +34,7 @@ export interface Mirrored extends Omit<Copied, 'bytes'> {
 }
 
 /** How often changes are sent on, and the switch is looked for. */
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 /** If it rejects, the store is as it was, unless the outcome is unknown. */
 export async function mirror(
@@ -45,15 +45,15 @@ export async function mirror(
 ): Promise<Mirrored> {
   let running!: Mirror;
   const fill = async (installer: Installer): Promise<Transferred> => {
-    const users = await usersOf(source, context);
-    const origin = await originOf(source);
+    const users = await fetchUsers(source, context);
+    const origin = await fetchOrigin(source);
     if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
     const keys = new MirroredKeys(source, origin, installer, context);
     await keys.copy();
     running = new Mirror({ source, installer, keys, options, context }, users);
     return transfer(await running.untilSwitch(), installer, options, context);
   };
-  const { bytes: _bytes, ...copied } = await installed(target, options, fill, context);
+  const { bytes: _bytes, ...copied } = await runInstall(target, options, fill, context);
   return running.completed(copied);
 }
 
@@ -68,7 +68,7 @@ interface Parts {
 class Mirror {
   readonly #parts: Parts;
   #users: Users;
-  #said = { line: '', at: -Infinity };
+  #lastReport = { line: '', at: -Infinity };
 
   constructor(parts: Parts, users: Users) {
     this.#parts = parts;
@@ -86,7 +86,7 @@ class Mirror {
         );
       await this.#followUntilAsked();
       await rm(options.file, { force: true });
-      const rest = await this.#settle().catch(whyAway);
+      const rest = await this.#trySwitch().catch(describeOutage);
       io.signal.throwIfAborted();
       if (typeof rest !== 'string') return rest;
       if (json) io.out(JSON.stringify({ notSwitched: rest }));
@@ -116,7 +116,7 @@ class Mirror {
       if (!signal.aborted) throw error;
     });
     try {
-      await Promise.race([following, this.#lookUntilAsked(signal)]);
+      await Promise.race([following, this.#pollUntilAsked(signal)]);
     } finally {
       over.abort();
       await following;
@@ -124,22 +124,22 @@ class Mirror {
     context.io.signal.throwIfAborted();
   }
 
-  async #lookUntilAsked(signal: AbortSignal): Promise<void> {
+  async #pollUntilAsked(signal: AbortSignal): Promise<void> {
     const { source, installer, keys, options } = this.#parts;
     while (!signal.aborted && !existsSync(options.file)) {
       await installer.flush();
-      if (performance.now() - this.#said.at >= PROGRESS_MS) {
+      if (performance.now() - this.#lastReport.at >= PROGRESS_MS) {
         const before = keys.revision;
-        const newest = await revisionOf(source).catch(whyAway);
+        const newest = await fetchRevision(source).catch(describeOutage);
         if (typeof newest !== 'string' && newest < before) throw diverged(`it is back at revision ${newest}`);
-        this.#say(newest);
+        this.#reportProgress(newest);
       }
-      await sleep(realClock, LOOK_MS, signal);
+      await sleep(realClock, POLL_MS, signal);
     }
   }
 
   /** `newest`: the revision of the source, or why it is not known. */
-  #say(newest: bigint | string): void {
+  #reportProgress(newest: bigint | string): void {
     const { io, json } = this.#parts.context;
     const revision = Number(this.#parts.keys.revision);
     const behind = typeof newest === 'string' ? null : Math.max(0, Number(newest) - revision);
@@ -147,26 +147,26 @@ class Mirror {
     const line = json
       ? JSON.stringify({ following: { revision, behind } })
       : showLine(`following at revision ${revision}: ${state}`);
-    if (line !== this.#said.line) io.out(line);
-    this.#said = { line, at: performance.now() };
+    if (line !== this.#lastReport.line) io.out(line);
+    this.#lastReport = { line, at: performance.now() };
   }
 
   /** Stages the last changes, and returns the rest of the state; or why this is no time to switch. */
-  async #settle(): Promise<Recorded[] | string> {
+  async #trySwitch(): Promise<Recorded[] | string> {
     const { source, keys, options, context } = this.#parts;
     const { signal } = context.io;
-    const asked = await revisionOf(source);
+    const asked = await fetchRevision(source);
     await this.#catchUp(asked);
     const renewed = await findRenewedLeases(source, options.quietMs, context);
     if (renewed.length > 0) return `clients still renew leases at the source: ${renewed.join(', ')}`;
     // Before the last revision is read: a lease that is missing here has lost its keys by then.
-    const leases = await Array.fromAsync(leasesOf(source, await leaseIdsOf(source)));
-    this.#users = await usersOf(source, context, this.#users);
-    const { revision, keys: count } = await originOf(source);
+    const leases = await Array.fromAsync(fetchLeases(source, await fetchLeaseIds(source)));
+    this.#users = await fetchUsers(source, context, this.#users);
+    const { revision, keys: count } = await fetchOrigin(source);
     await this.#catchUp(revision);
     if (count !== keys.count) throw diverged(`it has ${countText(count, 'key')}, and has told of ${keys.count}`);
-    const write = await firstWriteIn(source, { after: asked, upTo: revision, signal });
-    if (write !== undefined) return `the source is still written to: ${textOf(write)}`;
+    const write = await findFirstWrite(source, { after: asked, upTo: revision, signal });
+    if (write !== undefined) return `the source is still written to: ${describeWrite(write)}`;
     const { auth, records } = this.#users;
     const misfits = [...keys.refused.values()];
     const fitting = new Fitting((why) => misfits.push(why));
@@ -183,21 +183,25 @@ class Mirror {
 
   async #lateChanges(): Promise<string[]> {
     const { source, keys, context } = this.#parts;
-    const stretch = { after: keys.revision, upTo: await revisionOf(source), signal: context.io.signal };
-    const write = await firstWriteIn(source, stretch);
+    const range = { after: keys.revision, upTo: await fetchRevision(source), signal: context.io.signal };
+    const write = await findFirstWrite(source, range);
     return [
-      ...(write === undefined ? [] : [`writes to the source during the switch, beginning with ${textOf(write)}`]),
-      ...((await versionOf(source)) === this.#users.version ? [] : ['changes of users or roles during the switch']),
+      ...(write === undefined
+        ? []
+        : [`writes to the source during the switch, beginning with ${describeWrite(write)}`]),
+      ...((await fetchAuthVersion(source)) === this.#users.version
+        ? []
+        : ['changes of users or roles during the switch']),
     ];
   }
 }
 
-function textOf({ key, modRevision }: KeyValue): string {
+function describeWrite({ key, modRevision }: KeyValue): string {
   return `key ${showKey(key)} at revision ${modRevision}`;
 }
 
 /** An outage is no reason to give up what is staged. */
-function whyAway(error: unknown): string {
+function describeOutage(error: unknown): string {
   if (error instanceof ClientError && mayPass(error)) return error.message;
   throw error;
 }

@@ -21,7 +21,7 @@ export interface Switch {
 const QUIET_MS_MAX = 3_600_000;
 
 /** Undefined without `--follow`. Throws UsageError for what would go wrong only when the clients are stopped. */
-export async function switchOf({ follow, switchFile, quietTime }: SwitchOptions): Promise<Switch | undefined> {
+export async function parseSwitch({ follow, switchFile, quietTime }: SwitchOptions): Promise<Switch | undefined> {
   if (follow !== true) {
     if ((switchFile ?? quietTime) !== undefined) throw new UsageError('--switch-file and --quiet-time need --follow');
     return undefined;

@@ -10,7 +10,7 @@ import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreContext } from '../store/place.ts';
 import { saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
-import { authStatusOf, rightsOf } from '../store/source.ts';
+import { fetchAuthStatus, fetchRolesAndUsers } from '../store/source.ts';
 
 export interface Users {
   /** Whether login is on. */
@@ -20,17 +20,17 @@ export interface Users {
   readonly version: string | undefined;
 }
 
-export async function versionOf(source: StoreClient): Promise<string | undefined> {
-  const status = await authStatusOf(source);
+export async function fetchAuthVersion(source: StoreClient): Promise<string | undefined> {
+  const status = await fetchAuthStatus(source);
   return status && `${status.enabled} ${status.authRevision}`;
 }
 
 /** `known`: what an earlier call has returned. */
-export async function usersOf(source: StoreClient, { io, json }: StoreContext, known?: Users): Promise<Users> {
-  const version = await versionOf(source);
+export async function fetchUsers(source: StoreClient, { io, json }: StoreContext, known?: Users): Promise<Users> {
+  const version = await fetchAuthVersion(source);
   if (version !== undefined && version === known?.version) return known;
   const { users } = await source.call(AuthService.userList, {}, { repeatable: true });
-  if (users.length === 0) return { auth: false, records: await Array.fromAsync(rightsOf(source)), version };
+  if (users.length === 0) return { auth: false, records: await Array.fromAsync(fetchRolesAndUsers(source)), version };
   if (!json) io.out('reading users and passwords from a snapshot of the source');
   const folder = await mkdtemp(join(tmpdir(), 'synod-import-'));
   try {

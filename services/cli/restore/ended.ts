@@ -3,7 +3,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/process/heap.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
-import { holdFolder } from './source.ts';
+import { lockLearnerDirectory } from './source.ts';
 
 /** How LMDB ends a process that reads a damaged page. */
 const ENDED_BY_LMDB: ReadonlySet<string> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGFPE', 'SIGILL', 'SIGTRAP']);
@@ -18,7 +18,7 @@ interface Work {
 }
 
 /** Resolves to the child's exit code. If a signal ends the child, cleans up after it, and rejects with the reason. One that exits cleans up by itself. */
-export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Promise<number> {
+export async function superviseChild(child: Promise<Ended>, io: Io, work: Work): Promise<number> {
   const undone = io.undoing?.();
   try {
     const { end, said, made } = await child;
@@ -29,20 +29,20 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
     const complete = made.length === 0 ? undefined : work.undo(made);
     // Taking the lock removes that of the dead child.
     for (const folder of work.folders)
-      await holdFolder(folder).then(
+      await lockLearnerDirectory(folder).then(
         (lock) => lock.release(),
         () => undefined,
       );
     if (complete !== undefined)
       throw new PartialError(`the command ended before it had said all, but ${complete} is complete`, EXIT.unknown);
     if (io.signal.aborted) throw nothingDone();
-    throw reasonOf(end, said, work);
+    throw explainSignal(end, said, work);
   } finally {
     undone?.();
   }
 }
 
-function reasonOf(signal: string, said: string, { folders, remedy }: Work): SynodError {
+function explainSignal(signal: string, said: string, { folders, remedy }: Work): SynodError {
   const folder = folders.join(' or ');
   // Node and LMDB abort with the same signal; only the standard error tells them apart. The child has the heap limit of this process.
   if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {

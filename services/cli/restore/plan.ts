@@ -40,7 +40,7 @@ const ID_MAX = 65_535;
 const LOCK = /^lock\.[0-9a-f]+\.sock$/;
 
 /** Throws UsageError for what cannot be meant, and INVALID_ARGUMENT for a quorum system that is not safe. */
-export function planOf(options: RestoreOptions): Plan {
+export function parsePlan(options: RestoreOptions): Plan {
   const { into, cluster: given } = options;
   if (into === undefined) throw new UsageError('--into DIR is needed: the folder for the data of the new cluster');
   if (given === undefined)
@@ -52,7 +52,7 @@ export function planOf(options: RestoreOptions): Plan {
     throw new UsageError(
       `--cluster must be 1 to 64 letters, digits, dots, dashes or underscores, not ${JSON.stringify(cluster)}`,
     );
-  const acceptors = idsOf(options.acceptors ?? '3');
+  const acceptors = parseAcceptorIds(options.acceptors ?? '3');
   const quorum = options.quorum ?? 'majority';
   if (!isQuorumSetting(quorum)) throw new UsageError(`--quorum must be ${QUORUM_FORMS}, not ${JSON.stringify(quorum)}`);
   const { setting } = quorumSystem(quorum, acceptors);
@@ -68,7 +68,7 @@ export function planOf(options: RestoreOptions): Plan {
 }
 
 /** `3` or `1,2,5`. */
-function idsOf(given: string): readonly number[] {
+function parseAcceptorIds(given: string): readonly number[] {
   const ids = given.includes(',')
     ? given.split(',').map((part) => parseNumber(part.trim(), '--acceptors', 1, ID_MAX))
     : Array.from({ length: parseNumber(given, '--acceptors', ACCEPTORS_MIN, ACCEPTORS_MAX) }, (_, i) => i + 1);
@@ -81,7 +81,7 @@ function idsOf(given: string): readonly number[] {
 }
 
 /** The folders of the new cluster's members. */
-export function foldersOf({ into, acceptors }: Plan, learner: number) {
+export function memberDirectories({ into, acceptors }: Plan, learner: number) {
   return {
     acceptors: new Map(acceptors.map((id) => [id, join(into, `acceptor-${id}`)] as const)),
     learner: join(into, `learner-${learner}`),
@@ -90,7 +90,7 @@ export function foldersOf({ into, acceptors }: Plan, learner: number) {
 
 /** Throws FAILED_PRECONDITION where something is in the way: nothing that exists is ever written over. */
 export function requireEmpty(plan: Plan, learner: number): void {
-  const { acceptors, learner: learnerFolder } = foldersOf(plan, learner);
+  const { acceptors, learner: learnerFolder } = memberDirectories(plan, learner);
   const folders = [...acceptors.values(), learnerFolder];
   const own = new Set(folders.map((folder) => basename(folder)));
   const refuse = (folder: string, names: readonly string[]): never => {

@@ -38,7 +38,7 @@ interface FoundRow {
 }
 
 /** What a damaged event seems to say. */
-interface Doubt extends Place {
+interface DamagedEvent extends Place {
   readonly claim: { readonly key: string; readonly before: Place } | undefined;
 }
 
@@ -47,7 +47,7 @@ const UNKNOWN_KEY = 'its key cannot be told, so one key that was last changed be
 export class Salvage extends Salvaged {
   readonly #live: Generation;
   /** The damaged events that no intact one has replaced, by their places. */
-  readonly #doubts = new Map<string, Doubt>();
+  readonly #damagedEvents = new Map<string, DamagedEvent>();
   /** Intact events that a lookup misses, because a damaged key misleads the search. */
   readonly #unreachable = new Map<string, Event>();
 
@@ -116,7 +116,7 @@ export class Salvage extends Salvaged {
 
   #addEvent(disk: OfflineDisk, { stored, key, value, checksum }: FoundRow, place: Place, head: Head): void {
     if (checksum === undefined) {
-      this.#doubts.set(nameOf(place), { ...place, claim: claimOf(place, value) });
+      this.#damagedEvents.set(nameOf(place), { ...place, claim: decodeClaim(place, value) });
       // The revision in its key may be what is damaged.
       if (place.revision === this.revision + 1) this.revision++;
       return;
@@ -124,7 +124,7 @@ export class Salvage extends Salvaged {
     const event = decodeEvent(place, value);
     this.#noteGap(place.revision, head);
     this.revision = Math.max(this.revision, place.revision);
-    this.#doubts.delete(nameOf(event.before));
+    this.#damagedEvents.delete(nameOf(event.before));
     this.#live.loadRow(key, value);
     if (disk.get(stored) === undefined) this.#unreachable.set(nameOf(place), event);
   }
@@ -145,18 +145,18 @@ export class Salvage extends Salvaged {
 
   /** Reports and returns the keys whose newest event may be a damaged one. */
   #skipOutdated(newest: readonly (readonly [string, KeyState])[]): Set<string> {
-    const replaced = new Set(Array.from(this.#doubts.values(), ({ claim }) => claim && nameOf(claim.before)));
+    const replaced = new Set(Array.from(this.#damagedEvents.values(), ({ claim }) => claim && nameOf(claim.before)));
     const keyAt = new Map(
       newest.filter(([, state]) => replaced.has(nameOf(state))).map(([key, state]) => [nameOf(state), key]),
     );
     const outdated = new Set<string>();
-    for (const doubt of this.#doubts.values()) {
-      const { claim } = doubt;
+    for (const damaged of this.#damagedEvents.values()) {
+      const { claim } = damaged;
       const [named, byPlace] = [claim && this.#live.index.get(claim.key), claim && keyAt.get(nameOf(claim.before))];
       if (byPlace !== undefined) outdated.add(byPlace);
-      if (claim !== undefined && (named === undefined ? byPlace === undefined : isBefore(named, doubt)))
+      if (claim !== undefined && (named === undefined ? byPlace === undefined : isBefore(named, damaged)))
         outdated.add(claim.key);
-      if (claim === undefined) this.skip('change', `at revision ${doubt.revision}`, UNKNOWN_KEY);
+      if (claim === undefined) this.skip('change', `at revision ${damaged.revision}`, UNKNOWN_KEY);
     }
     for (const key of [...outdated].sort())
       this.skip('key', showKey(keyToBytes(key)), 'its last change is damaged, and perhaps this name');
@@ -191,7 +191,7 @@ function findHead(rows: Iterable<FoundRow>): Head {
   throw new SynodError('DATA_LOSS', `${text}: try the folder of another learner`, 'none');
 }
 
-function claimOf(place: Place, row: Uint8Array): Doubt['claim'] {
+function decodeClaim(place: Place, row: Uint8Array): DamagedEvent['claim'] {
   try {
     const { key, before } = decodeEvent(place, row);
     return key.length === 0 ? undefined : { key: keyToText(key), before };

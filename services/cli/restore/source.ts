@@ -53,7 +53,7 @@ interface Opened {
 }
 
 /** The argument of `cluster restore`: a folder, or several with commas between them. */
-export function parseFolders(given: string): string[] {
+export function parseDirectories(given: string): string[] {
   return existsSync(given) ? [given] : [...new Set(given.split(','))];
 }
 
@@ -66,7 +66,7 @@ export async function openSource(folders: readonly string[], options: RestoreOpt
     const all: Opened[] = [];
     const sound: StoreEntry[] = [];
     for (const folder of folders) {
-      stack.adopt(await holdFolder(folder), (lock) => lock.release());
+      stack.adopt(await lockLearnerDirectory(folder), (lock) => lock.release());
       const disputed = disputedIn(folder);
       if (relists && !given.includes(STORES_LOG)) sound.push(...(await readSoundEntries(folder)));
       // Each replica numbers its logs in its own way, so `#7` can only mean a log of the first.
@@ -145,7 +145,7 @@ function requireOneCluster(first: Opened, all: readonly Opened[]): void {
 }
 
 /** Keeps the learner from starting while its folder is read. */
-export async function holdFolder(folder: string): ReturnType<typeof lockToRead> {
+export async function lockLearnerDirectory(folder: string): ReturnType<typeof lockToRead> {
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw new UsageError(
       `${folder} is not a folder: give the data directory of a stopped learner, such as data/learner-1`,

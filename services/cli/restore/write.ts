@@ -45,7 +45,7 @@ import type { ReplicaIdentity } from '../../../shared/replica/types.ts';
 import type { Io } from '../io.ts';
 import { dropLimitCommands, endsAfterDropping } from './limits.ts';
 import { endsAfterMarking, markRestored } from './mark.ts';
-import { foldersOf, requireEmpty } from './plan.ts';
+import { memberDirectories, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
 import { endsAfterSkipping, skipRevisions, UNSAVED_BYTES } from './revisions.ts';
@@ -84,7 +84,7 @@ export async function finishReopened(
  * there. What it made is removed again where it fails; what others made meanwhile is not.
  */
 export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: Pick<Io, 'making'>): Promise<void> {
-  const members = foldersOf(plan, learner);
+  const members = memberDirectories(plan, learner);
   const folders = [...members.acceptors.values(), members.learner];
   const locks: FolderLock[] = [];
   let hasBegun = false;
@@ -125,7 +125,7 @@ export function undoCluster(folders: readonly string[]): string | undefined {
 }
 
 async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> {
-  const folders = foldersOf(plan, learner);
+  const folders = memberDirectories(plan, learner);
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   await fill(folders.learner, identity, async (store, filled) => {
@@ -171,7 +171,7 @@ export function isLocal(plan: Plan, learner: number): boolean {
 }
 
 /** Takes the logs of another learner. The copies are compared without state machines, as the source is read. */
-export function copying(source: Source): Fill {
+export function fillFromSource(source: Source): Fill {
   return async (folder, identity, finish) => {
     await fillAndClose(await openReplica({ folder, identity }), async (store) => {
       for (const [log, end] of source.ends)

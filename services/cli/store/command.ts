@@ -14,7 +14,7 @@ type Lease = Pick<HeldLease, 'lost' | 'endsAt' | 'onEndsAt'>;
 
 /** How long a command may take to end once it was asked to, and how often it is looked for meanwhile. Milliseconds. */
 const END_MS = 10_000;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 /** Resolves to the exit code. After Ctrl-C or the loss of the lease, it ends the command, and resolves once all of it has ended. */
 export async function runCommand(
@@ -29,13 +29,13 @@ export async function runCommand(
   const guard = process.platform === 'win32' ? undefined : startGuard();
   const child = spawn(program, args, { stdio: 'inherit', env, detached: isGroup });
   const target = isGroup && child.pid !== undefined ? -child.pid : child.pid;
-  const tellGuard = (): void => {
+  const updateGuard = (): void => {
     // This clock is the same in all processes, so a line may be read late.
     const endsAt = Number(process.hrtime.bigint()) / 1e6 + lease.endsAt - performance.now();
     if (target !== undefined) guard?.stdin?.write(`${target} ${endsAt}\n`);
   };
-  tellGuard();
-  lease.onEndsAt(tellGuard);
+  updateGuard();
+  lease.onEndsAt(updateGuard);
   let ending: Promise<void> | undefined;
   const end = (): void => {
     if (target !== undefined) ending ??= endAll(target, lease);
@@ -65,7 +65,7 @@ async function endAll(target: number, lease: Lease): Promise<void> {
       send(target, 'SIGKILL');
       return;
     }
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
   }
 }
 

@@ -53,11 +53,11 @@ export function copy(
   options: CopyOptions,
   context: StoreContext,
 ): Promise<Copied> {
-  return installed(client, options, (installer) => transfer(records, installer, options, context), context);
+  return runInstall(client, options, (installer) => transfer(records, installer, options, context), context);
 }
 
 /** Begins an install, has it filled, and publishes it. After any failure it is discarded. */
-export async function installed(
+export async function runInstall(
   client: StoreClient,
   { replace }: CopyOptions,
   fill: (installer: Installer) => Promise<Transferred>,
@@ -108,7 +108,7 @@ export async function transfer(
     const canLogIn = root !== undefined && (root.options?.noPassword === true || root.password.length > 0);
     return origin.auth && !canLogIn ? options.askPassword() : '';
   };
-  const sayProgress = progressOf(context);
+  const reportProgress = progressReporter(context);
   for await (const record of records) {
     io.signal.throwIfAborted();
     if (record.$case === 'origin') origin = record.value;
@@ -117,18 +117,18 @@ export async function transfer(
     if (record.$case === 'key') rootPassword ??= await passwordOfRoot();
     const taken = fitting.take(record);
     if (taken !== undefined && misfits === 0) await installer.add(taken);
-    sayProgress(fitting.counts);
+    reportProgress(fitting.counts);
   }
   if (misfits > 0) throw misfitError(misfits);
   return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), counts: fitting.counts };
 }
 
 /** What it returns may be called for every key: it prints a line only now and then. */
-export function progressOf({ io, json }: StoreContext): (counts: { keys: number; bytes: number }) => void {
-  let saidAt = performance.now();
+export function progressReporter({ io, json }: StoreContext): (counts: { keys: number; bytes: number }) => void {
+  let reportedAt = performance.now();
   return ({ keys, bytes }) => {
-    if (performance.now() - saidAt < PROGRESS_MS) return;
-    saidAt = performance.now();
+    if (performance.now() - reportedAt < PROGRESS_MS) return;
+    reportedAt = performance.now();
     io.out(json ? JSON.stringify({ progress: { keys, bytes } }) : `${countText(keys, 'key')}, ${bytesText(bytes)}`);
   };
 }

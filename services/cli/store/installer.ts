@@ -14,7 +14,7 @@ const PART_BYTES = 1024 * 1024;
 /** What a record, a permission or a role of a user counts at least, so that a part has no more fields than a request may have. */
 const ITEM_BYTES = 512;
 /** How long a step is sent again, through an election or a restart. Milliseconds. */
-const PATIENCE_MS = 60_000;
+const RETRY_FOR_MS = 60_000;
 
 const { install } = InstallServiceService;
 
@@ -54,7 +54,7 @@ export class Installer {
 
   /** A lease comes before its keys, and keys come in their order. */
   async add(whole: Recorded): Promise<void> {
-    for (const record of piecesOf(whole)) {
+    for (const record of splitRecord(whole)) {
       const bytes = weightOf(record);
       if (this.#bytes + bytes > PART_BYTES) await this.flush();
       this.#records.push({ record });
@@ -83,7 +83,7 @@ export class Installer {
   }
 
   async hasSpaceAlarm(): Promise<boolean> {
-    const { errors } = await this.#client.ask(MaintenanceService.status, {}, this.#patiently('none'));
+    const { errors } = await this.#client.ask(MaintenanceService.status, {}, this.#retryOptions('none'));
     return errors.some((error) => error.includes('alarm:NOSPACE'));
   }
 
@@ -104,16 +104,16 @@ export class Installer {
   }
 
   #send(step: InstallRequest['step'], effect: 'none' | 'repeatable'): Promise<InstallResponse> {
-    return this.#client.ask(install, { id: this.#id, step }, this.#patiently(effect));
+    return this.#client.ask(install, { id: this.#id, step }, this.#retryOptions(effect));
   }
 
-  #patiently(effect: 'none' | 'repeatable'): Persistence {
+  #retryOptions(effect: 'none' | 'repeatable'): Persistence {
     const attemptMs = this.#client.timeoutMs;
-    return { effect, attemptMs, timeoutMs: Math.max(PATIENCE_MS, attemptMs), signal: this.#signal };
+    return { effect, attemptMs, timeoutMs: Math.max(RETRY_FOR_MS, attemptMs), signal: this.#signal };
   }
 }
 
-function piecesOf(record: Recorded): Recorded[] {
+function splitRecord(record: Recorded): Recorded[] {
   if (record.$case === 'role')
     return sliced(record.value.keyPermission, ({ key, rangeEnd }) => key.length + rangeEnd.length).map(
       (keyPermission) => ({

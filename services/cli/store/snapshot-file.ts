@@ -52,7 +52,7 @@ export async function saveEtcdSnapshot(
   passwords: Pick<EtcdFileOptions, 'rootPassword' | 'askPassword'>,
   signal: AbortSignal,
 ): Promise<{ readonly bytes: number; readonly facts?: EtcdFacts }> {
-  const folder = dirname(await placeOf(path));
+  const folder = dirname(await resolveTarget(path));
   return saveFrom(client, path, signal, async (file, rest) => {
     const { value: first = Buffer.alloc(0) } = await rest.next();
     async function* pieces(): Pieces {
@@ -95,7 +95,7 @@ function saveFrom<T>(
       };
       if (signal.aborted) cancel();
       signal.addEventListener('abort', cancel);
-      return write(file, arriving(messagesOf<SnapshotResponse>(stream, connection))).finally(cancel);
+      return write(file, receiveVerified(messagesOf<SnapshotResponse>(stream, connection))).finally(cancel);
     }),
   );
 }
@@ -131,7 +131,7 @@ async function writeSummed(file: FileHandle, content: Iterable<Uint8Array>, sign
 }
 
 async function saveWhole<T>(path: string, write: (file: FileHandle) => Promise<T>, making?: Io['making']): Promise<T> {
-  const place = await placeOf(path);
+  const place = await resolveTarget(path);
   // Two may save to one file at the same time: the last one that is whole stays.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
   await making?.([part]);
@@ -146,13 +146,13 @@ async function saveWhole<T>(path: string, write: (file: FileHandle) => Promise<T
 }
 
 /** The file that a name leads to. Throws UsageError for a device or a pipe: a file would take its place, and nobody would find it again. */
-export async function placeOf(path: string): Promise<string> {
+export async function resolveTarget(path: string): Promise<string> {
   if (path === '-') throw new UsageError('a snapshot is saved whole, so it needs a file, not the standard output');
   const there = await stat(path).catch((error: unknown) => (error as NodeJS.ErrnoException).code);
   if (there === 'ENOENT') {
     // Perhaps a link to a file that is yet to come.
     const target = await readlink(path).catch(() => undefined);
-    return target === undefined ? path : placeOf(resolve(dirname(path), target));
+    return target === undefined ? path : resolveTarget(resolve(dirname(path), target));
   }
   if (typeof there !== 'object') return path;
   if (!there.isFile())
@@ -171,7 +171,7 @@ async function writeAll(file: FileHandle, pieces: Pieces): Promise<number> {
 }
 
 /** The bytes of a snapshot, with its checksum. They end with an error unless they are whole. */
-async function* arriving(messages: AsyncIterable<SnapshotResponse>): Pieces {
+async function* receiveVerified(messages: AsyncIterable<SnapshotResponse>): Pieces {
   const sum = createHash('sha256');
   let size = 0;
   /** The last bytes so far, which may be the checksum. */
@@ -216,7 +216,7 @@ export async function withSnapshot<T>(
     const read = (at: number, length: number): Buffer => readAt(file.fd, at, length);
     const source = { name: `the snapshot ${path}`, size, read };
     const checksum = read(size, CHECKSUM_BYTES);
-    const content = (): Pieces => contentOf(source, checksum);
+    const content = (): Pieces => readVerified(source, checksum);
     if (isBbolt(read(0, START_BYTES)))
       return await (skipHashCheck && !isWhole(fileSize)
         ? withEtcdRecords({ ...source, size: fileSize }, (records) => use(Readable.from(records)))
@@ -249,7 +249,7 @@ async function withEtcdSnapshot<T>(
 }
 
 /** The bytes of a file before its checksum. They end with an error unless they are whole. */
-async function* contentOf(source: Source, checksum: Buffer): Pieces {
+async function* readVerified(source: Source, checksum: Buffer): Pieces {
   const { name, size } = source;
   const sum = createHash('sha256');
   for (let at = 0; at < size; at += PIECE_BYTES) {

@@ -18,7 +18,7 @@ import { ALL_KEYS, pagesOf } from '../../../shared/client/store/keys.ts';
 /** Leases that are asked for at the same time. */
 export const LEASES_AT_ONCE = 50;
 
-const AGAIN = { repeatable: true };
+const REPEATABLE = { repeatable: true };
 
 export interface Origin {
   /** The store, as its answers name it. */
@@ -28,19 +28,19 @@ export interface Origin {
   readonly auth: boolean;
 }
 
-export async function originOf(client: StoreClient): Promise<Origin> {
+export async function fetchOrigin(client: StoreClient): Promise<Origin> {
   const request = RangeRequest.fromPartial({ ...ALL_KEYS, countOnly: true });
-  const { count, header } = await client.call(KVService.range, request, AGAIN);
+  const { count, header } = await client.call(KVService.range, request, REPEATABLE);
   const { revision = 0n, clusterId: store = 0n } = header ?? {};
   return { store, keys: Number(count), revision, auth: await hasLogin(client) };
 }
 
 async function hasLogin(client: StoreClient): Promise<boolean> {
-  const status = await authStatusOf(client);
+  const status = await fetchAuthStatus(client);
   if (status !== undefined) return status.enabled;
   // etcd 3.4 tells it only by how it refuses a login. No user has an empty name.
   try {
-    await client.call(AuthService.authenticate, { name: '', password: '' }, AGAIN);
+    await client.call(AuthService.authenticate, { name: '', password: '' }, REPEATABLE);
   } catch (error) {
     if (hasReason(error, 'auth-disabled')) return false;
     if (!hasReason(error, 'auth-failed')) throw error;
@@ -49,29 +49,29 @@ async function hasLogin(client: StoreClient): Promise<boolean> {
 }
 
 /** Which store this is, and how far it has come. It reads no key: an operator may install into a store that it may not read. */
-export async function positionOf(client: StoreClient): Promise<Pick<Origin, 'store' | 'revision'>> {
+export async function fetchPosition(client: StoreClient): Promise<Pick<Origin, 'store' | 'revision'>> {
   // The status alone may be that of a member that is behind.
-  await client.call(ClusterService.memberList, { linearizable: true }, AGAIN);
-  const { header } = await client.call(MaintenanceService.status, {}, AGAIN);
+  await client.call(ClusterService.memberList, { linearizable: true }, REPEATABLE);
+  const { header } = await client.call(MaintenanceService.status, {}, REPEATABLE);
   return { store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
 }
 
 /** Up to 3.5, etcd has a second set of keys, which no call of API v3 shows. */
 export async function mayHaveV2Keys(client: StoreClient): Promise<boolean> {
-  const { version } = await client.call(MaintenanceService.status, {}, AGAIN);
+  const { version } = await client.call(MaintenanceService.status, {}, REPEATABLE);
   return /^3\.[0-5]\./.test(version);
 }
 
 /** The present revision, at the cost of one key. */
-export async function revisionOf(client: StoreClient): Promise<bigint> {
+export async function fetchRevision(client: StoreClient): Promise<bigint> {
   const request = RangeRequest.fromPartial({ key: ALL_KEYS.key, countOnly: true });
-  return (await client.call(KVService.range, request, AGAIN)).header?.revision ?? 0n;
+  return (await client.call(KVService.range, request, REPEATABLE)).header?.revision ?? 0n;
 }
 
 /** Undefined for etcd 3.4, which does not have the call. */
-export async function authStatusOf(client: StoreClient): Promise<AuthStatusResponse | undefined> {
+export async function fetchAuthStatus(client: StoreClient): Promise<AuthStatusResponse | undefined> {
   try {
-    return await client.call(AuthService.authStatus, {}, AGAIN);
+    return await client.call(AuthService.authStatus, {}, REPEATABLE);
   } catch (error) {
     if (error instanceof ClientError && error.code === 'UNIMPLEMENTED') return undefined;
     throw error;
@@ -79,22 +79,22 @@ export async function authStatusOf(client: StoreClient): Promise<AuthStatusRespo
 }
 
 /** `onTooLarge`: gets keys whose values no message can hold. */
-export async function* recordsOf(
+export async function* fetchRecords(
   client: StoreClient,
   { revision, auth }: Origin,
   onTooLarge: (key: Uint8Array) => void,
 ): AsyncGenerator<Recorded, void, undefined> {
   yield { $case: 'origin', value: { revision, auth } };
-  const told = new Set<string>();
-  const ids = await leaseIdsOf(client);
-  for (const id of ids) told.add(idKey(id));
-  yield* leasesOf(client, ids);
-  yield* rightsOf(client);
+  const seenLeases = new Set<string>();
+  const ids = await fetchLeaseIds(client);
+  for (const id of ids) seenLeases.add(idKey(id));
+  yield* fetchLeases(client, ids);
+  yield* fetchRolesAndUsers(client);
   for await (const { kvs } of pagesOf(client, ALL_KEYS, { revision, onTooLarge }))
     for (const value of kvs) {
       // It was granted after the leases were listed.
-      if (value.lease !== 0n && !told.has(idKey(value.lease))) {
-        told.add(idKey(value.lease));
+      if (value.lease !== 0n && !seenLeases.has(idKey(value.lease))) {
+        seenLeases.add(idKey(value.lease));
         const lease = await leaseRecord(client, value.lease);
         if (lease !== undefined) yield lease;
       }
@@ -102,12 +102,12 @@ export async function* recordsOf(
     }
 }
 
-export async function leaseIdsOf(client: StoreClient): Promise<bigint[]> {
-  return (await client.call(LeaseService.leaseLeases, {}, AGAIN)).leases.map(({ ID }) => ID);
+export async function fetchLeaseIds(client: StoreClient): Promise<bigint[]> {
+  return (await client.call(LeaseService.leaseLeases, {}, REPEATABLE)).leases.map(({ ID }) => ID);
 }
 
 /** Those of them that have not ended. */
-export async function* leasesOf(
+export async function* fetchLeases(
   client: StoreClient,
   ids: readonly bigint[],
 ): AsyncGenerator<Recorded, void, undefined> {
@@ -118,7 +118,7 @@ export async function* leasesOf(
 
 /** Undefined if it has ended. */
 async function leaseRecord(client: StoreClient, id: bigint): Promise<Recorded | undefined> {
-  const { TTL, grantedTTL } = await client.call(LeaseService.leaseTimeToLive, { ID: id, keys: false }, AGAIN);
+  const { TTL, grantedTTL } = await client.call(LeaseService.leaseTimeToLive, { ID: id, keys: false }, REPEATABLE);
   // One that is overdue still has its keys, until etcd gets round to it.
   if (TTL < 0n && grantedTTL === 0n) return undefined;
   // The answer has whole seconds, and a lease never ends early.
@@ -127,16 +127,16 @@ async function leaseRecord(client: StoreClient, id: bigint): Promise<Recorded | 
 }
 
 /** Roles and users, without passwords. */
-export async function* rightsOf(client: StoreClient): AsyncGenerator<Recorded, void, undefined> {
+export async function* fetchRolesAndUsers(client: StoreClient): AsyncGenerator<Recorded, void, undefined> {
   const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
-  const { roles } = await client.call(AuthService.roleList, {}, AGAIN);
+  const { roles } = await client.call(AuthService.roleList, {}, REPEATABLE);
   for (const role of roles) {
-    const { perm } = await client.call(AuthService.roleGet, { role }, AGAIN);
+    const { perm } = await client.call(AuthService.roleGet, { role }, REPEATABLE);
     yield { $case: 'role', value: { name: utf8(role), keyPermission: perm } };
   }
-  const { users } = await client.call(AuthService.userList, {}, AGAIN);
+  const { users } = await client.call(AuthService.userList, {}, REPEATABLE);
   for (const name of users) {
-    const user = await client.call(AuthService.userGet, { name }, AGAIN);
+    const user = await client.call(AuthService.userGet, { name }, REPEATABLE);
     yield {
       $case: 'user',
       value: { name: utf8(name), password: new Uint8Array(0), roles: user.roles, options: undefined },

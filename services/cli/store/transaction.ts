@@ -36,7 +36,7 @@ const TARGETS: Readonly<Record<Wanted['$case'], Target>> = {
 
 /** Throws UsageError. */
 export function readCondition(given: string, form: Form): Compare {
-  const [field = '', name, sign, what, ...rest] = wordsOf(given);
+  const [field = '', name, sign, what, ...rest] = splitWords(given);
   if (name === undefined || rest.length > 0) throw wrong(IF, given);
   const compare = (result: Result, targetUnion: Wanted): Compare => ({
     ...{ key: readKey(name), rangeEnd: new Uint8Array(0) },
@@ -71,7 +71,7 @@ function readWanted(field: string, what: string, form: Form): Wanted | undefined
 
 /** `flag`: where it stands, for the UsageError. */
 export function readOperation(given: string, form: Form, flag: string): RequestOp {
-  const [verb, ...words] = wordsOf(given);
+  const [verb, ...words] = splitWords(given);
   const isPrefix = words[0] === '--prefix';
   const [name, value, ...rest] = isPrefix ? words.slice(1) : words;
   if (name === undefined || rest.length > 0) throw wrong(`${flag} ${OP}`, given);
@@ -89,7 +89,7 @@ export function readOperation(given: string, form: Form, flag: string): RequestO
 }
 
 /** A word with spaces must be quoted as a whole. Quotes inside a word, as in JSON, are part of it. */
-function wordsOf(given: string): string[] {
+function splitWords(given: string): string[] {
   const words = [...given.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)];
   const touchesNext = ({ 0: word, index }: RegExpExecArray): boolean => /\S/.test(given.charAt(index + word.length));
   const spansWords = (quote: string): boolean =>

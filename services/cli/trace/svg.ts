@@ -78,7 +78,7 @@ export function sceneOf(rows: readonly Row[]): Scene {
 }
 
 /** The SVG of these scenes, in their order. */
-export function svgOf(scenes: readonly Scene[], options: SvgOptions): string {
+export function renderSvg(scenes: readonly Scene[], options: SvgOptions): string {
   return new SvgChart(scenes, options).draw();
 }
 

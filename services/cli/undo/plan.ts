@@ -34,7 +34,7 @@ export interface Lists {
 }
 
 /** In batches that fit into a transaction. `withoutLease`: keys whose lease has ended come back without one. */
-export async function* stepsOf(
+export async function* planSteps(
   client: StoreClient,
   lists: Lists,
   withoutLease: boolean,

@@ -6,12 +6,12 @@ import * as rpc from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Step } from './plan.ts';
 
 /** Why a key was not written. */
-export type Hindrance = 'changed' | 'lease-ended' | 'too-large';
+export type WriteFailure = 'changed' | 'lease-ended' | 'too-large';
 
-export type Written = { readonly count: number } | { readonly key: Uint8Array; readonly hindrance: Hindrance };
+export type Written = { readonly count: number } | { readonly key: Uint8Array; readonly hindrance: WriteFailure };
 
 /** Each condition stands at the same index as its write. */
-export function transactionOf(steps: readonly Step[]): rpc.TxnRequest {
+export function buildTransaction(steps: readonly Step[]): rpc.TxnRequest {
   const writes = steps.filter(({ type }) => type !== 'skip' && type !== 'keep');
   return { compare: writes.map(conditionOf), success: writes.map(writeOf), failure: [] };
 }
@@ -47,7 +47,7 @@ export async function* write(client: StoreClient, txn: rpc.TxnRequest): AsyncGen
   }
 }
 
-async function attempt(client: StoreClient, txn: rpc.TxnRequest): Promise<Hindrance | undefined> {
+async function attempt(client: StoreClient, txn: rpc.TxnRequest): Promise<WriteFailure | undefined> {
   try {
     return (await client.call(rpc.KVService.txn, txn)).succeeded ? undefined : 'changed';
   } catch (error) {

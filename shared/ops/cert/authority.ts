@@ -5,7 +5,7 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { UsageError } from '../usage.ts';
-import { domainOf, hostsOf, isMemberName } from './names.ts';
+import { trustDomain, normalizeHosts, isMemberName } from './names.ts';
 import { clusterOf, DAY_MS, dayText, factsOf } from './read.ts';
 import { makePair } from './x509.ts';
 import type { Pair, Signer } from './x509.ts';
@@ -20,7 +20,7 @@ const EARLIER_MS = 5 * 60_000;
 /** Makes the authority of a cluster, valid for 10 years. */
 export function makeAuthority(options: { cluster: string; days?: number; from?: Date }): Promise<Pair> {
   const { cluster, days = AUTHORITY_DAYS, from = new Date() } = options;
-  const domain = domainOf(cluster);
+  const domain = trustDomain(cluster);
   return makePair({
     subject: [domain, 'Synod authority'],
     // Without a path it is the id of all that belongs to the cluster (SPIFFE X509-SVID, section 4.2).
@@ -49,14 +49,14 @@ export async function issue(
   },
 ): Promise<Pair> {
   const { cluster, name, from = new Date(), days } = options;
-  const domain = domainOf(cluster);
+  const domain = trustDomain(cluster);
   const isMember = isMemberName(name);
-  const hosts = hostsOf(options.hosts ?? []);
+  const hosts = normalizeHosts(options.hosts ?? []);
   if (!isMember && hosts.length > 0) throw new UsageError(`only members have hosts, and ${name} is none`);
-  const signer = signerOf(authority, domain);
+  const signer = loadSigner(authority, domain);
   return makePair(
     {
-      subject: [domainOf(options.organisation ?? cluster), name],
+      subject: [trustDomain(options.organisation ?? cluster), name],
       uri: `spiffe://${domain}/${name}`,
       hosts,
       // The scaler answers the pods of acceptors.
@@ -68,7 +68,7 @@ export async function issue(
 }
 
 /** Throws FAILED_PRECONDITION for a pair that cannot sign for this cluster. */
-function signerOf(authority: Pair, domain: string): Signer {
+function loadSigner(authority: Pair, domain: string): Signer {
   const signer = read(authority);
   const why = whyNot(signer, domain);
   if (why === undefined) return signer;

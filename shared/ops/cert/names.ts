@@ -30,7 +30,7 @@ export function isMemberName(name: string): boolean {
  * The trust domain of a cluster: its id in lower case. Throws UsageError for what is no id, and for one with a dot too
  * many, which clients in Go would not read in a certificate.
  */
-export function domainOf(cluster: string): string {
+export function trustDomain(cluster: string): string {
   if (/^[A-Za-z0-9._-]{1,64}$/.test(cluster) && !cluster.split('.').includes('')) return cluster.toLowerCase();
   throw new UsageError(
     'the id of a cluster with certificates must be 1 to 64 letters, digits, dashes, underscores or single dots between them, ' +
@@ -46,7 +46,7 @@ const DNS_NAME = new RegExp(`^(?=.{1,253}$)(?:\\*\\.)?(?:${LABEL}\\.)*(?!\\d+$)$
  * Hosts as certificates have them: in lower case, without brackets or a last dot, each once. Throws UsageError for what
  * is no host.
  */
-export function hostsOf(given: readonly string[]): string[] {
+export function normalizeHosts(given: readonly string[]): string[] {
   const hosts = given.map((each) => {
     const host = each.toLowerCase().replace(/^\[(.*)\]$/, '$1');
     if (isIP(host) !== 0 && !host.includes('%')) return ipText(host);

@@ -4,7 +4,7 @@ import { SynodError } from '../../base/errors.ts';
 import { idLine, serialLine } from '../../rpc/tls/revoked.ts';
 import { AUTHORITY, distributeAuthority, isTrusted, parsePair, revokeCurrent, revokedLines } from './keys.ts';
 import type { Files, Holder, Keys } from './keys.ts';
-import { domainOf, isMemberName } from './names.ts';
+import { trustDomain, isMemberName } from './names.ts';
 import { DAY_MS, clusterOf, dayText, factsOf } from './read.ts';
 
 /** A certificate with less time left is renewed. Milliseconds. */
@@ -23,19 +23,19 @@ export interface Wanted {
 }
 
 /** Changes no certificate if there are some and the authority has no key: those are the operator's own. */
-export async function provideCertificates(keys: Keys, wanted: Wanted, say: (line: string) => void): Promise<void> {
+export async function provideCertificates(keys: Keys, wanted: Wanted, report: (line: string) => void): Promise<void> {
   const { cluster, holders, liveDomain } = wanted;
-  const held = new Map<Holder, Files>();
-  for (const holder of holders) held.set(holder, await keys.read(holder.name));
-  if (![...held.values()].some((files) => 'tls.crt' in files)) await provideAuthority(keys, cluster, say);
+  const existing = new Map<Holder, Files>();
+  for (const holder of holders) existing.set(holder, await keys.read(holder.name));
+  if (![...existing.values()].some((files) => 'tls.crt' in files)) await provideAuthority(keys, cluster, report);
   await distributeAuthority(keys);
   const { 'ca.crt': ca, 'ca.key': key } = await keys.read(AUTHORITY);
   if (key === undefined) {
-    say(`The certificates are neither changed nor renewed, because ${keys.where(AUTHORITY)} has no key.`);
+    report(`The certificates are neither changed nor renewed, because ${keys.where(AUTHORITY)} has no key.`);
     return;
   }
   const due: Holder[] = [];
-  for (const [holder, files] of held) {
+  for (const [holder, files] of existing) {
     const old = parsePair(files);
     if (old === undefined || !isTrusted(files, ca)) {
       if (old === undefined || wanted.replacesForeign === true) due.push(holder);
@@ -44,13 +44,13 @@ export async function provideCertificates(keys: Keys, wanted: Wanted, say: (line
     if (liveDomain === undefined && isOfEarlierCluster(old, holder, cluster)) await revokeCurrent(keys, holder.name);
     const revoked = await revokedLines(keys);
     const { id, hosts, until } = factsOf(old);
-    if (revoked.has(idLine(id))) say(`Warning: ${holder.id} is revoked, so all members refuse it.`);
+    if (revoked.has(idLine(id))) report(`Warning: ${holder.id} is revoked, so all members refuse it.`);
     const fits = id.endsWith(`/${holder.id}`) && holder.hosts.every((host) => hosts.includes(host));
     if (!fits || until.getTime() - Date.now() < RENEW_MS || revoked.has(serialLine(old.serialNumber)))
       due.push({ ...holder, hosts: [...holder.hosts, ...hosts] });
   }
   for (const [{ name, id }, made] of await issueCertificates(keys, { ...wanted, holders: due }))
-    say(`${keys.where(name)}: a certificate for ${id}, valid until ${dayText(factsOf(made).until)}`);
+    report(`${keys.where(name)}: a certificate for ${id}, valid until ${dayText(factsOf(made).until)}`);
 }
 
 /**
@@ -58,7 +58,7 @@ export async function provideCertificates(keys: Keys, wanted: Wanted, say: (line
  * then tells a member of the old cluster from one of the new.
  */
 function isOfEarlierCluster({ subject }: X509Certificate, { id }: Holder, cluster: string): boolean {
-  return isMemberName(id) && subject.endsWith(`\nCN=${id}`) && !subject.startsWith(`O=${domainOf(cluster)}\n`);
+  return isMemberName(id) && subject.endsWith(`\nCN=${id}`) && !subject.startsWith(`O=${trustDomain(cluster)}\n`);
 }
 
 /** Gives each holder a new key and certificate. Nothing is written unless all of them can be issued. */
@@ -85,7 +85,7 @@ export async function issueCertificates(keys: Keys, wanted: Wanted): Promise<Map
 }
 
 /** Keeps a usable authority even if it was made for another cluster, because clients may hold certificates from it. */
-async function provideAuthority(keys: Keys, cluster: string, say: (line: string) => void): Promise<void> {
+async function provideAuthority(keys: Keys, cluster: string, report: (line: string) => void): Promise<void> {
   const found = await keys.read(AUTHORITY);
   if (authorityDomain(found) !== undefined) return;
   const { 'ca.crt': certificate, 'ca.key': key } = found;
@@ -93,7 +93,7 @@ async function provideAuthority(keys: Keys, cluster: string, say: (line: string)
     // The operator may have put the key there, and have no other copy.
     const name = `replaced-${createHash('sha256').update(key).digest('hex').slice(0, 16)}`;
     await keys.write(AUTHORITY, { [`${name}.key`]: key, ...(certificate && { [`${name}.crt`]: certificate }) });
-    say(`${keys.where(AUTHORITY)} had no usable authority, and gets one. Its old key is kept there as ${name}.key.`);
+    report(`${keys.where(AUTHORITY)} had no usable authority, and gets one. Its old key is kept there as ${name}.key.`);
   }
   const { makeAuthority } = await import('./authority.ts');
   const made = await makeAuthority({ cluster });
@@ -114,5 +114,5 @@ export function idFormOf(operator: Files, cluster: string): string | undefined {
   if (certificate === undefined)
     throw new SynodError('FAILED_PRECONDITION', "the operator's tls.crt cannot be read, or does not fit its tls.key");
   const [, domain] = /^spiffe:\/\/([^/]+)\/operator(?:\/[^/]+)?$/.exec(factsOf(certificate).id) ?? [];
-  return domain === undefined || domain === domainOf(cluster) ? undefined : `spiffe://${domain}/{role}/{id}`;
+  return domain === undefined || domain === trustDomain(cluster) ? undefined : `spiffe://${domain}/{role}/{id}`;
 }

@@ -107,8 +107,8 @@ export class Acceptors {
   }
 
   /** All steps in one, without a question. Resolves with the configuration once it is done, also if an earlier call began it. */
-  async apply(wish: Wish, onProgress?: OnProgress): Promise<Configuration> {
-    const plan = await this.plan(wish);
+  async apply(wanted: Wish, onProgress?: OnProgress): Promise<Configuration> {
+    const plan = await this.plan(wanted);
     const chosen = 'successor' in plan ? await this.change(plan, onProgress) : plan;
     await this.done(chosen, onProgress);
     return chosen;
@@ -121,15 +121,15 @@ export class Acceptors {
   async look(): Promise<Seen> {
     const { addresses, guessed } = this.#options;
     const answers = await this.#getAll(addresses);
-    const seen = seenIn(answers, guessed);
+    const seen = mergeAnswers(answers, guessed);
     if (membersIn(seen).length > 0) return seen;
     const named = addressesIn(seen.present).filter((address) => !addresses.includes(address));
-    return seenIn([...answers, ...(await this.#getAll(named).catch(() => []))], guessed);
+    return mergeAnswers([...answers, ...(await this.#getAll(named).catch(() => []))], guessed);
   }
 
   /** What would follow from a wish; nothing changes. If the last change was this one, its configuration instead. */
-  async plan(wish: Wish): Promise<Plan | Configuration> {
-    const { replace = [], add = [], remove = [], quorum = '' } = wish;
+  async plan(wanted: Wish): Promise<Plan | Configuration> {
+    const { replace = [], add = [], remove = [], quorum = '' } = wanted;
     const request = { replace: replace.map(onWire), add: add.map(onWire), remove: [...remove], quorum };
     const { timeoutMs } = this.#options;
     try {
@@ -138,7 +138,7 @@ export class Acceptors {
     } catch (error) {
       const isMoot = error instanceof SynodError && ['ALREADY_EXISTS', 'NOT_FOUND'].includes(error.code);
       const seen = isMoot ? await this.look() : undefined;
-      if (seen !== undefined && isLastChange(seen, wish)) return seen.present;
+      if (seen !== undefined && isLastChange(seen, wanted)) return seen.present;
       throw error instanceof ClientError ? error.withOutcome('none') : error;
     }
   }
@@ -182,14 +182,14 @@ export class Acceptors {
 
   /** Waits, as long as it takes, until no earlier disk is needed any more. Rejects if no acceptor answers for `timeoutMs`. */
   async done(chosen: Configuration, onProgress?: OnProgress): Promise<void> {
-    let heardAt = performance.now();
+    let answeredAt = performance.now();
     for (;;) {
       const seen = await this.#lookAfter(chosen).catch((error: unknown) => {
-        if (performance.now() - heardAt > this.#options.timeoutMs) throw error;
+        if (performance.now() - answeredAt > this.#options.timeoutMs) throw error;
         return undefined;
       });
       if (seen !== undefined) {
-        heardAt = performance.now();
+        answeredAt = performance.now();
         const progress = progressOf(seen, chosen);
         onProgress?.(progress, seen);
         if (progress.stage === 'done') return;
@@ -205,7 +205,7 @@ export class Acceptors {
     const unnamed = guessed.filter((address) => !named.includes(address));
     const seen = await this.look().catch(() => undefined);
     if (seen !== undefined && !seen.isGuessed && seen.present.number >= chosen.number) return seen;
-    const again = seenIn(await this.#getAll([...new Set([...addresses, ...named])]), unnamed);
+    const again = mergeAnswers(await this.#getAll([...new Set([...addresses, ...named])]), unnamed);
     if (!again.isGuessed) return again;
     throw new SynodError('UNAVAILABLE', `no member of configuration ${chosen.number} answers`);
   }
@@ -324,7 +324,7 @@ function membersIn({ answers, present }: Seen): Seen['answers'][number][] {
   return answers.filter(({ standing }) => standing.number === present.number && positionIn(present, standing) >= 0);
 }
 
-function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen {
+function mergeAnswers(given: readonly Answer[], guessed: readonly string[] = []): Seen {
   const knowing = given.filter(({ history }) => history.length > 0);
   const answers = believed(knowing, ({ address, history }) => ({
     address,
@@ -340,8 +340,8 @@ function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen
       'UNAVAILABLE',
       `no acceptor that answers knows a configuration: ${given.map(({ standing }) => standing.trouble).join('; ')}`,
     );
-  const heard = given.filter((each) => answers.includes(each) || !guessed.includes(each.address));
-  const all = [...heard.flatMap(({ others }) => others), ...heard.map(({ standing }) => standing)];
+  const trusted = given.filter((each) => answers.includes(each) || !guessed.includes(each.address));
+  const all = [...trusted.flatMap(({ others }) => others), ...trusted.map(({ standing }) => standing)];
   return {
     history: best.history,
     members: [best, ...answers].map(({ members }) => members).reduce((a, b) => (b.number > a.number ? b : a)),

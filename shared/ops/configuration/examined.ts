@@ -13,7 +13,7 @@ import type { Plan } from './acceptors.ts';
 import { checkNewcomers, reachAsker } from './newcomers.ts';
 
 /** The plan, with what the members say to it. Never fails. */
-export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
+export async function examinePlan(plan: Plan, reach: Reach): Promise<Plan> {
   // A member that hangs must not hold the change up that replaces it.
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, 3 * DEFAULT_TIMING.tickMs) };
   const members = await gather(brief, { all: false, logsMax: 0 });

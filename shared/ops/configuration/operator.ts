@@ -23,16 +23,16 @@ export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortS
 
 /** In a local cluster, the id says where a further acceptor listens. The first ones are in the settings. */
 export async function withLocalAddresses(
-  wish: Wish,
+  wanted: Wish,
   acceptors: Acceptors,
   { endpoints: { portBase } }: Reach,
 ): Promise<Wish> {
-  const { add = [] } = wish;
-  if (portBase === undefined || add.every(({ address }) => address !== undefined)) return wish;
+  const { add = [] } = wanted;
+  if (portBase === undefined || add.every(({ address }) => address !== undefined)) return wanted;
   const first = (await acceptors.look()).history.filter(({ number }) => number === 1).flatMap(idsOf);
   const local = (id: number): string | undefined =>
     first.includes(id) || id > LOOKED_AT ? undefined : `${HOST}:${portBase + FIRST_PORT.acceptor + id - 1}`;
-  return { ...wish, add: add.map(({ acceptor, address }) => ({ acceptor, address: address ?? local(acceptor) })) };
+  return { ...wanted, add: add.map(({ acceptor, address }) => ({ acceptor, address: address ?? local(acceptor) })) };
 }
 
 /** Majorities, the smallest sizes that are safe, and grids. */

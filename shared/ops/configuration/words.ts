@@ -18,23 +18,27 @@ import type { MemberProgress, Progress, View } from './progress.ts';
 const STALLED_MS = DEFAULT_TIMING.callMs;
 
 /** How many acceptors can be lost, whichever they are, besides the unreachable ones, with elections and writes going on. −1: no quorum. */
-export function lossesOf(configuration: Configuration, silent: readonly number[] = []): number {
+export function survivableLosses(configuration: Configuration, silent: readonly number[] = []): number {
   const up = idsOf(configuration).reduce((set, id, at) => (silent.includes(id) ? set : set | (1 << at)), 0);
   return toleratedLosses(quorumOf(configuration), up);
 }
 
 /** The same for whole machines: a learner with the trimmed values must be left, too. */
-export function machineLossesOf({ holding }: Plan, configuration: Configuration, silent?: readonly number[]): number {
-  return limitByLearners(lossesOf(configuration, silent), holding);
+export function survivableMachineLosses(
+  { holding }: Plan,
+  configuration: Configuration,
+  silent?: readonly number[],
+): number {
+  return limitByLearners(survivableLosses(configuration, silent), holding);
 }
 
 /** The present members that do not vote. */
-export function outNow({ present, silentNow, cutOff = [] }: Plan): number[] {
+export function nonVotingBefore({ present, silentNow, cutOff = [] }: Plan): number[] {
   return idsOf(present).filter((id) => silentNow.includes(id) || cutOff.includes(id));
 }
 
 /** The members of the successor that would not vote in it. */
-export function outThen(plan: Plan): number[] {
+export function nonVotingAfter(plan: Plan): number[] {
   const out = [...plan.silentThen, ...plan.fullThen, ...cutOffThen(plan)];
   return idsOf(plan.successor).filter((id) => out.includes(id));
 }
@@ -52,8 +56,8 @@ export function planLines(plan: Plan): string[] {
     when,
     idsOf(each).join(', '),
     quorumOf(each).name,
-    lossText(machineLossesOf(plan, each)),
-    silent.length === 0 ? 'all answer' : outText(silent, machineLossesOf(plan, each, silent)),
+    lossText(survivableMachineLosses(plan, each)),
+    silent.length === 0 ? 'all answer' : outText(silent, survivableMachineLosses(plan, each, silent)),
   ];
   return [
     `Configuration ${successor.number} would follow: ${changeText([present], successor)}.`,
@@ -61,7 +65,7 @@ export function planLines(plan: Plan): string[] {
     '',
     ...table(
       ['', 'acceptors', 'quorums', 'survives', 'right now'],
-      [row('before', present, outNow(plan)), row('after', successor, outThen(plan))],
+      [row('before', present, nonVotingBefore(plan)), row('after', successor, nonVotingAfter(plan))],
     ),
     '',
     ...warningsOf(plan).map((warning) => `Warning: ${warning}`),
@@ -99,10 +103,10 @@ export function warningsOf(plan: Plan): string[] {
 
 export function risksOf(plan: Plan): Remark<Risk>[] {
   const { present, successor, silentNow, fullThen, noLearner } = plan;
-  const [before, after] = [lossesOf(present), lossesOf(successor)];
-  const [now, then] = [lossesOf(present, silentNow), lossesOf(successor, outThen(plan))];
+  const [before, after] = [survivableLosses(present), survivableLosses(successor)];
+  const [now, then] = [survivableLosses(present, silentNow), survivableLosses(successor, nonVotingAfter(plan))];
   // Acceptors that are cut off from the proposers still agree to a change.
-  const isRefused = lossesOf(successor, outThen({ ...plan, cutOff: [] })) < 0;
+  const isRefused = survivableLosses(successor, nonVotingAfter({ ...plan, cutOff: [] })) < 0;
   const stops = `this change would stop the cluster: ${names(cutOffThen(plan))} cannot vote now, and the others are not a quorum afterwards.`;
   const holds: readonly (readonly [keyof typeof RISKS, boolean])[] = [
     ['noLearner', noLearner],
@@ -122,7 +126,7 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
     ...reachRisks(plan),
     ...learnerRisks(plan),
     // A cluster that stands still already is not stopped by the change.
-    ...(then < 0 && !isRefused && lossesOf(present, outNow(plan)) >= 0
+    ...(then < 0 && !isRefused && survivableLosses(present, nonVotingBefore(plan)) >= 0
       ? [{ kind: 'stops' as const, text: stops }]
       : []),
     ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
@@ -133,10 +137,10 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
 function learnerRisks({ present, successor, holding }: Plan): Remark<Risk>[] {
   if (holding === undefined) return [];
   const { learners, copies } = holding;
-  const [losses, wanted] = [lossesOf(successor), recommendedLearners(quorumOf(successor))];
+  const [losses, wanted] = [survivableLosses(successor), recommendedLearners(quorumOf(successor))];
   if (learners < wanted && wanted > recommendedLearners(quorumOf(present)))
     return [{ kind: 'fewLearners', text: fewLearnersText(quorumOf(successor), learners) }];
-  if (copies > losses || losses <= lossesOf(present)) return [];
+  if (copies > losses || losses <= survivableLosses(present)) return [];
   const text = `only ${copies} of the ${learners} learners run and hold all trimmed values. The cluster survives more losses once the others do.`;
   return [{ kind: 'fewCopies', text }];
 }
@@ -284,7 +288,7 @@ export function historyLines(history: readonly Configuration[]): string[] {
     ['number', 'when', 'by', 'change', 'acceptors', 'quorums', 'id', ...(hasRemarks ? ['remark (not checked)'] : [])],
     history.map((each) => [
       String(each.number),
-      whenOf(each) ?? '–',
+      formatChangeTime(each) ?? '–',
       each.by || '–',
       changeText(history, each),
       idsOf(each).join(', '),
@@ -296,7 +300,7 @@ export function historyLines(history: readonly Configuration[]): string[] {
 }
 
 /** Undefined for the first configuration. */
-export function whenOf({ atMs }: Configuration): string | undefined {
+export function formatChangeTime({ atMs }: Configuration): string | undefined {
   const when = new Date(atMs);
   return atMs === 0 || Number.isNaN(when.getTime()) ? undefined : when.toISOString().replace(/\.\d+Z$/, 'Z');
 }

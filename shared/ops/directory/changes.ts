@@ -7,7 +7,7 @@ import { requireComplete } from '../../process/files.ts';
 import { isLoopback } from '../../rpc/loopback.ts';
 import { idLine } from '../../rpc/tls/revoked.ts';
 import { AUTHORITY, revoke, revokeCurrent } from '../cert/keys.ts';
-import { domainOf } from '../cert/names.ts';
+import { trustDomain } from '../cert/names.ts';
 import { certificatesIn, clusterOf } from '../cert/read.ts';
 import type { ClusterDirectory } from './directory.ts';
 import { presentMembers, retireAbsent, revokedMembers, settle } from './founding.ts';
@@ -17,7 +17,7 @@ import { RECORD_FILE, readRecord } from './record.ts';
 import type { ClusterRecord, Member } from './record.ts';
 import { certifySite } from './site.ts';
 
-type Say = (line: string) => void;
+type Report = (line: string) => void;
 
 function refuse(text: string): never {
   throw new SynodError('FAILED_PRECONDITION', text);
@@ -27,7 +27,7 @@ function refuse(text: string): never {
  * Records members, and writes their directories with certificate and `member.env`. A member that is there already gets
  * the new address and zone; if its address changes, the certificate that its old host has is revoked.
  */
-export async function addMembers(directory: ClusterDirectory, added: readonly Member[], say: Say): Promise<void> {
+export async function addMembers(directory: ClusterDirectory, added: readonly Member[], report: Report): Promise<void> {
   const record = await settled(directory);
   const before = new Map(directory.members.map((member) => [nameOf(member), member]));
   const members = [...new Map([...before, ...added.map((member) => [nameOf(member), member] as const)]).values()];
@@ -40,14 +40,14 @@ export async function addMembers(directory: ClusterDirectory, added: readonly Me
   for (const member of added)
     if ((before.get(nameOf(member)) ?? member).address !== member.address)
       await revokeCurrent(directory, nameOf(member));
-  await update(directory, { ...record, members }, say);
+  await update(directory, { ...record, members }, report);
 }
 
 /** Revokes all certificates of these members, also future ones, so their ids cannot be used again. Then it retires their directories. */
 export async function removeMembers(
   directory: ClusterDirectory,
   removed: readonly Pick<Member, 'role' | 'id'>[],
-  say: Say,
+  report: Report,
 ): Promise<void> {
   const record = await settled(directory);
   const ids = removed.map(({ role, id }) => `${role}/${id}`);
@@ -58,10 +58,10 @@ export async function removeMembers(
       directory,
       ids.map((id) => idLine(`spiffe://${domain}/${id}`)),
     );
-  else if (directory.hasTls) say(`Revoke ${ids.join(', ')} in the ca.crt of your own authority.`);
+  else if (directory.hasTls) report(`Revoke ${ids.join(', ')} in the ca.crt of your own authority.`);
   for (const member of removed) await directory.retire(member);
   const members = directory.members.filter((member) => !removed.map(nameOf).includes(nameOf(member)));
-  await update(directory, { ...record, members }, say);
+  await update(directory, { ...record, members }, report);
 }
 
 /**
@@ -72,7 +72,7 @@ export async function adoptRestored(directory: ClusterDirectory, restored: strin
   const { cluster = '', disks, quorum } = readRecord(restored, 'restore again') ?? {};
   if (disks === undefined || quorum === undefined)
     refuse(`${restored} has no ${RECORD_FILE} of a restore: give --restored the directory that was its --into`);
-  domainOf(cluster);
+  trustDomain(cluster);
   const names = readdirSync(restored);
   for (const name of names) requireComplete(join(restored, name));
   if (directory.record?.cluster === cluster) return;
@@ -116,8 +116,8 @@ async function requireUsable(directory: ClusterDirectory, members: readonly Memb
     refuse(`${barred.role} ${barred.id} is revoked, so all members would refuse it: use another id`);
 }
 
-async function update(directory: ClusterDirectory, record: ClusterRecord, say: Say): Promise<void> {
+async function update(directory: ClusterDirectory, record: ClusterRecord, report: Report): Promise<void> {
   directory.save(record);
-  if (directory.hasTls) await certifySite(directory, record, say);
+  if (directory.hasTls) await certifySite(directory, record, report);
   directory.publish();
 }

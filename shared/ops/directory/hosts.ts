@@ -5,7 +5,7 @@ import { DEFAULT_PORT_BASE, FIRST_PORT, ROLES } from '../../client/local-ports.t
 import type { RoleName } from '../../client/local-ports.ts';
 import { DEFAULT_GROUP, GROUP_FORM, GROUP_NAME, groupOf } from '../../membership/groups.ts';
 import { ZONE_FORM, ZONE_NAME } from '../../membership/member-list.ts';
-import { hostsOf } from '../cert/names.ts';
+import { normalizeHosts } from '../cert/names.ts';
 import { UsageError } from '../usage.ts';
 import { hostOf, nameOf } from './members.ts';
 import type { Member } from './record.ts';
@@ -25,7 +25,7 @@ export function parseHosts(hosts: readonly string[], witnesses: readonly string[
     const zone = at < 0 ? undefined : given.slice(0, at);
     if (zone !== undefined && !ZONE_NAME.test(zone))
       throw new UsageError(`the zone in ${JSON.stringify(given)} must be ${ZONE_FORM}`);
-    return { host: hostsOf([given.slice(at + 1)]).join(), zone, roles };
+    return { host: normalizeHosts([given.slice(at + 1)]).join(), zone, roles };
   };
   const named = [...hosts.map((each) => parse(each, ROLES)), ...witnesses.map((each) => parse(each, ['acceptor']))];
   const twice = named.find(({ host }, at) => named.findIndex((other) => other.host === host) !== at);
@@ -39,7 +39,7 @@ export function assignGroups(named: readonly NamedHost[], given: readonly string
   for (const each of given) {
     const [, group = '', list] = /^(.*?)=(.*)$/.exec(each) ?? [];
     if (list === undefined) throw new UsageError(`--group must be GROUP=HOST,…, not ${JSON.stringify(each)}`);
-    for (const host of hostsOf(list.split(','))) {
+    for (const host of normalizeHosts(list.split(','))) {
       if (!named.some((other) => other.host === host && other.roles.includes('learner')))
         throw new UsageError(`--group names ${host}, which is none of the hosts with a learner`);
       if (groups.has(host)) throw new UsageError(`--group names ${host} twice`);

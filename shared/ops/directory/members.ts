@@ -4,7 +4,7 @@ import type { RoleName } from '../../client/local-ports.ts';
 import { endpoints, parseHostPort } from '../../process/config/values.ts';
 import { holderFor } from '../cert/keys.ts';
 import type { Holder } from '../cert/keys.ts';
-import { hostsOf } from '../cert/names.ts';
+import { normalizeHosts } from '../cert/names.ts';
 import { UsageError } from '../usage.ts';
 import type { Founders, Member } from './record.ts';
 
@@ -49,7 +49,7 @@ export function addressesOf(members: readonly Member[]): Map<number, string> {
 
 /** The host of a member, as certificates have it. */
 export function hostOf({ address }: Member): string {
-  return hostsOf([parseHostPort(address)?.host ?? address]).join();
+  return normalizeHosts([parseHostPort(address)?.host ?? address]).join();
 }
 
 /** The name of a member's directory. */

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import type { Holder, Keys } from '../cert/keys.ts';
-import { domainOf } from '../cert/names.ts';
+import { trustDomain } from '../cert/names.ts';
 import { provideCertificates } from '../cert/provide.ts';
 import { isBound } from './record.ts';
 import type { ClusterRecord } from './record.ts';
@@ -54,13 +54,13 @@ export function chooseRecord(
   // Settings without a record are of a cluster that may have run, so their id must not be given to empty disks.
   const adopted = cluster ?? site.settings['SYNOD_CLUSTER'];
   if (adopted === undefined) return { cluster: `${name}-${randomBytes(8).toString('hex')}` };
-  domainOf(adopted);
+  trustDomain(adopted);
   return { cluster: adopted, isAdopted: true };
 }
 
 /** Provides the certificates of all holders of a site. */
-export function certifySite(site: Site, record: ClusterRecord, say: (line: string) => void): Promise<void> {
+export function certifySite(site: Site, record: ClusterRecord, report: (line: string) => void): Promise<void> {
   const { cluster, isFinished } = record;
   const [, domain = cluster] = /^spiffe:\/\/([^/{]+)\//.exec(site.settings['SYNOD_TLS_ID'] ?? '') ?? [];
-  return provideCertificates(site, { cluster, holders: site.holders, liveDomain: isFinished && domain }, say);
+  return provideCertificates(site, { cluster, holders: site.holders, liveDomain: isFinished && domain }, report);
 }

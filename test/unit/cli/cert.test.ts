@@ -22,7 +22,7 @@ import { connect, createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
 import type { Pair } from '../../../shared/ops/cert/authority.ts';
-import { hostsOf, ipBytes } from '../../../shared/ops/cert/names.ts';
+import { normalizeHosts, ipBytes } from '../../../shared/ops/cert/names.ts';
 import { run } from '../../../services/cli/program.ts';
 
 const DAY_MS = 86_400_000;
@@ -332,7 +332,7 @@ describe('synodctl cert show', () => {
 });
 
 test('hosts are names and addresses in one form', () => {
-  expect(hostsOf(['[::1]', 'A.Example.com.', 'a.example.com', '*.pods.local', '0:0::1'])).toEqual([
+  expect(normalizeHosts(['[::1]', 'A.Example.com.', 'a.example.com', '*.pods.local', '0:0::1'])).toEqual([
     '::1',
     'a.example.com',
     '*.pods.local',

@@ -12,8 +12,8 @@ import {
   agreeingText,
   doneLines,
   historyLines,
-  lossesOf,
-  machineLossesOf,
+  survivableLosses,
+  survivableMachineLosses,
   planLines,
   progressLines,
   risksOf,
@@ -129,7 +129,7 @@ test.each([
   ['1 3 5 7 9', 'majority', [9], 1],
   ['1 2 3', 'sizes:3,1', [], 0],
 ])('acceptors %s with %s, of which %j are silent, survive %i more losses', (disks, quorum, silent, losses) => {
-  expect(lossesOf(after(first, disks, quorum), silent)).toBe(losses);
+  expect(survivableLosses(after(first, disks, quorum), silent)).toBe(losses);
 });
 
 test.each([
@@ -142,7 +142,7 @@ test.each([
   (holding, losses, risks) => {
     const successor = after(first, '1 2 3 4 5');
     const plan = { present: first, successor, silentNow: [], silentThen: [], fullThen: [], noLearner: false, holding };
-    expect([machineLossesOf(plan, successor), risksOf(plan).map(({ kind }) => kind)]).toEqual([losses, risks]);
+    expect([survivableMachineLosses(plan, successor), risksOf(plan).map(({ kind }) => kind)]).toEqual([losses, risks]);
   },
 );
 

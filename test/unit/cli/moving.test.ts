@@ -10,7 +10,7 @@ import { bboltFile } from '../../../services/cli/store/etcd-file/bbolt-writer.ts
 import { withEtcdRecords } from '../../../services/cli/store/etcd-file/read.ts';
 import { withEtcdFile } from '../../../services/cli/store/etcd-file/write.ts';
 import { askPassword } from '../../../services/cli/store/root-password.ts';
-import { originOf } from '../../../services/cli/store/source.ts';
+import { fetchOrigin } from '../../../services/cli/store/source.ts';
 import type { Reason } from '../../../shared/base/reasons.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
@@ -36,9 +36,9 @@ function etcd34(reason: Reason): StoreClient {
 }
 
 test('import finds out whether etcd 3.4 has login on, and never guesses that it is off', async () => {
-  expect(await originOf(etcd34('auth-failed'))).toMatchObject({ auth: true });
-  expect(await originOf(etcd34('auth-disabled'))).toMatchObject({ auth: false });
-  await expect(originOf(etcd34('too-many-requests'))).rejects.toThrow('too-many-requests');
+  expect(await fetchOrigin(etcd34('auth-failed'))).toMatchObject({ auth: true });
+  expect(await fetchOrigin(etcd34('auth-disabled'))).toMatchObject({ auth: false });
+  await expect(fetchOrigin(etcd34('too-many-requests'))).rejects.toThrow('too-many-requests');
 });
 
 test('a user whom etcd lets log in by no password gets none, whatever hash it has there', async () => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { TextChart } from '../../../services/cli/trace/chart.ts';
 import { lanesOf, Rows } from '../../../shared/ops/trace/rows.ts';
-import { sceneOf, svgOf } from '../../../services/cli/trace/svg.ts';
+import { sceneOf, renderSvg } from '../../../services/cli/trace/svg.ts';
 import { memberShort, TraceMerger } from '../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../shared/client/trace.ts';
 import { columnsOf } from '../../../shared/ops/text.ts';
@@ -153,7 +153,11 @@ describe('a chart', () => {
     const evil = event(p1, 99, { kind: 'leader', word: 'lost', why: '<script>"&\u0007' });
     const more = new Rows(false);
     more.push(evil, undefined);
-    const svg = svgOf([sceneOf([...rows, ...more.flush()])], { title: 'log <a>', lanes: lanesOf(members), notes: [] });
+    const svg = renderSvg([sceneOf([...rows, ...more.flush()])], {
+      title: 'log <a>',
+      lanes: lanesOf(members),
+      notes: [],
+    });
     expect(svg.match(/<g class=/g)).toHaveLength(rows.length + 1);
     expect(svg).toContain('&lt;script&gt;&quot;&amp;\\u0007');
     expect(svg).not.toMatch(/<script|href|url\(/);
@@ -167,7 +171,7 @@ describe('a chart', () => {
       event(p1, 99, { kind: 'leader', word: 'lost', why: `${'word '.repeat(30)}${'x'.repeat(99)}` }),
       undefined,
     );
-    const svg = svgOf([sceneOf(rows.flush())], { title: 'a', lanes: lanesOf(members), notes: [] });
+    const svg = renderSvg([sceneOf(rows.flush())], { title: 'a', lanes: lanesOf(members), notes: [] });
     expect(svg).toMatch(/^<svg [^>]*width="830"/);
     const lanes = [...svg.matchAll(/<rect class="lane" x="([\d.]+)"/g)].map(([, x]) => Number(x));
     const texts = [...svg.matchAll(/<text x="([\d.]+)"[^>]*textLength="([\d.]+)"/g)];

@@ -44,8 +44,8 @@ export class OldSalvage extends Salvaged {
   /** By `textOf` the key. */
   readonly #traces = new Map<string, Traces>();
   /** Intact rows by `textOf` their keys: head, rights, leases, users, roles, the trie, and the events that a lookup misses. */
-  readonly #kept = new Map<string, Uint8Array>();
-  readonly #view = { get: (key: Uint8Array) => this.#kept.get(textOf(key)), range: () => [] };
+  readonly #intactRows = new Map<string, Uint8Array>();
+  readonly #view = { get: (key: Uint8Array) => this.#intactRows.get(textOf(key)), range: () => [] };
   /** They are kept twice as well: in rows of their own, and in the head while they matter. */
   readonly #marks: readonly Mark[];
   #lastEvent = 0;
@@ -69,7 +69,7 @@ export class OldSalvage extends Salvaged {
     this.#addLongKeys();
     this.isWhole = found.equals(sum);
     const { revision, marks } = readHead(this.#view);
-    this.#marks = [...marks, ...[...this.#keptOf(KIND.mark)].map(({ value }) => readMark(value))];
+    this.#marks = [...marks, ...[...this.#intactRowsOfKind(KIND.mark)].map(({ value }) => readMark(value))];
     this.revision = Math.max(revision, this.#lastEvent, this.#marks.at(-1)?.revision ?? 0);
     this.auth = this.isWhole || this.#view.get(rowKeys.rights) !== undefined ? readRights(this.#view).isOn : null;
   }
@@ -88,8 +88,8 @@ export class OldSalvage extends Salvaged {
       if (traces.newest === undefined || compare({ revision, sub }, traces.newest) > 0)
         traces.newest = { revision, sub };
       this.#lastEvent = Math.max(this.#lastEvent, revision);
-      if (this.#lookUp(key) === undefined) this.#kept.set(textOf(key), value);
-    } else if (kind !== KIND.due && kind !== KIND.attached) this.#kept.set(textOf(key), value);
+      if (this.#lookUp(key) === undefined) this.#intactRows.set(textOf(key), value);
+    } else if (kind !== KIND.due && kind !== KIND.attached) this.#intactRows.set(textOf(key), value);
   }
 
   /** Their rows do not have their whole names, but their events do. */
@@ -115,18 +115,18 @@ export class OldSalvage extends Salvaged {
 
   *records(): Generator<Recorded, void, undefined> {
     yield { $case: 'origin', value: { revision: BigInt(this.revision), auth: this.auth ?? true } };
-    for (const { key } of this.#keptOf(KIND.lease)) {
+    for (const { key } of this.#intactRowsOfKind(KIND.lease)) {
       const lease = leaseOf(this.#view, idIn(key));
       if (lease === undefined) continue;
       this.saved.leases++;
       // A restore gives every lease its whole time anyway.
       yield { $case: 'lease', value: { id: idIn(key), grantedTtl: BigInt(lease.ttl), ttl: BigInt(lease.ttl) } };
     }
-    for (const { value } of this.#keptOf(KIND.role)) {
+    for (const { value } of this.#intactRowsOfKind(KIND.role)) {
       this.saved.roles++;
       yield { $case: 'role', value: Role.decode(value) };
     }
-    for (const { value } of this.#keptOf(KIND.user)) {
+    for (const { value } of this.#intactRowsOfKind(KIND.user)) {
       this.saved.users++;
       yield {
         $case: 'user',
@@ -174,8 +174,8 @@ export class OldSalvage extends Salvaged {
     return value?.length === 0 ? undefined : value;
   }
 
-  *#keptOf(kind: number): Iterable<{ key: Uint8Array; value: Uint8Array }> {
-    for (const [text, value] of this.#kept) if (text.charCodeAt(0) === kind) yield { key: bytesOf(text), value };
+  *#intactRowsOfKind(kind: number): Iterable<{ key: Uint8Array; value: Uint8Array }> {
+    for (const [text, value] of this.#intactRows) if (text.charCodeAt(0) === kind) yield { key: bytesOf(text), value };
   }
 
   #tracesOf(key: Uint8Array): Traces {

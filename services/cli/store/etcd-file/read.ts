@@ -16,7 +16,7 @@ import { AUTH, BUCKET, COMPACTIONS, isTombstone, revisionIn } from './schema.ts'
 import { Sorter } from './sorter.ts';
 
 /** Versions that are read before Ctrl-C gets a turn. */
-const TURN = 4_096;
+const ENTRIES_PER_TURN = 4_096;
 /** Of a lease, a role or a user. Decoded, it may take a hundred times as much. */
 const SMALL_BYTES_MAX = 2 * 1024 * 1024;
 const NOTHING = new Uint8Array(0);
@@ -56,7 +56,7 @@ class Database {
       throw new SynodError('INVALID_ARGUMENT', `${this.#source.name} is a database of bbolt, but not one of etcd`);
     let [revision, count] = [1n, 0];
     for (const entry of entries) {
-      if (++count % TURN === 0) await nextTurn();
+      if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
       revision = this.#revision(entry.key, entry.at);
       // This is how `etcdutl snapshot restore --bump-revision` raises the revision.
       if (entry.value.length === 0) continue;

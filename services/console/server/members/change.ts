@@ -7,9 +7,15 @@ import type { Configuration } from '../../../../shared/membership/configuration.
 import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
 import type { Difference } from '../../../../shared/membership/differences.ts';
 import type { Acceptors, Plan, Wish } from '../../../../shared/ops/configuration/acceptors.ts';
-import { examined } from '../../../../shared/ops/configuration/examined.ts';
+import { examinePlan } from '../../../../shared/ops/configuration/examined.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/ops/configuration/operator.ts';
-import { cutOffThen, machineLossesOf, outNow, outThen, risksOf } from '../../../../shared/ops/configuration/words.ts';
+import {
+  cutOffThen,
+  survivableMachineLosses,
+  nonVotingBefore,
+  nonVotingAfter,
+  risksOf,
+} from '../../../../shared/ops/configuration/words.ts';
 import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
@@ -71,8 +77,8 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
     risks: risks.map((each) =>
       verdict(GRAVE.includes(each.kind) ? 'bad' : 'warn', sentence(each.text), riskInChinese(each, plan)),
     ),
-    before: sideOf(plan, present, outNow(plan)),
-    after: sideOf(plan, successor, outThen(plan)),
+    before: sideOf(plan, present, nonVotingBefore(plan)),
+    after: sideOf(plan, successor, nonVotingAfter(plan)),
     command: commandOf(wish) + (risks.some(({ kind }) => FORCED.includes(kind)) ? ' --force' : ''),
     previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
@@ -80,7 +86,7 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
 
 /** `timeoutMs` of the console's reach is for a look, and too short for an act. */
 function examine(plan: Plan, reach: Reach, setting: Setting): Promise<Plan> {
-  return examined(plan, { ...reach, timeoutMs: setting.patienceMs });
+  return examinePlan(plan, { ...reach, timeoutMs: setting.patienceMs });
 }
 
 function operated(reach: Reach, setting: Setting, signal: AbortSignal): Acceptors {
@@ -116,8 +122,8 @@ function commandOf({ verb, id = 0, address, quorum }: ChangeWish): string {
 
 function sideOf(plan: Plan, configuration: Configuration, out: readonly number[]): Side {
   const { number, quorum } = configuration;
-  const survives = lossVerdict(machineLossesOf(plan, configuration));
-  const survivesNow = lossVerdict(machineLossesOf(plan, configuration, out));
+  const survives = lossVerdict(survivableMachineLosses(plan, configuration));
+  const survivesNow = lossVerdict(survivableMachineLosses(plan, configuration, out));
   return { number, acceptors: idsOf(configuration), quorum, survives, survivesNow };
 }
 
