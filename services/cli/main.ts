@@ -1,7 +1,7 @@
 /** `synodctl`. */
 import { isatty } from 'node:tty';
 import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
-import { APART, asChild, asParent } from './apart.ts';
+import { APART, asChild, asParent } from './child-process.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
 import { processIo } from './io.ts';
 import type { Io } from './io.ts';

@@ -25,7 +25,7 @@ export function backupCommands(
       .option('--key-file <file>', 'the key with which the backup is encrypted')
       .action(async (where: string, _options: unknown, self: Command) => {
         // They use LMDB, which takes a while to load.
-        const commands = await import('./commands/backup.ts');
+        const commands = await import('./backup/run.ts');
         done(await commands[name](where, givenTo(self), io));
       });
   command(

@@ -4,12 +4,12 @@ import type { Command } from 'commander';
 import { alarms, compactStore, deleteKeys, getKeys, putKey, transact, watchKeys } from './commands/kv.ts';
 import type { AlarmOptions, CompactOptions, KeysOptions, PutOptions, TxnOptions } from './commands/kv.ts';
 import { diffKey, showKeyHistory } from './commands/kv-history.ts';
-import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './commands/kv-hold.ts';
-import type { HoldOptions } from './commands/kv-hold.ts';
+import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './commands/kv-lock.ts';
+import type { HoldOptions } from './commands/kv-lock.ts';
 import { listChanges, showUsage } from './commands/kv-changes.ts';
 import { undoKeys } from './commands/kv-undo.ts';
-import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
-import type { ImportOptions, ReplaceOptions, SaveOptions } from './commands/migrate.ts';
+import { importStore, restoreStore, saveStore } from './commands/snapshot.ts';
+import type { ImportOptions, ReplaceOptions, SaveOptions } from './commands/snapshot.ts';
 import { snapshotStatus } from './commands/snapshot-status.ts';
 import type { Io } from './io.ts';
 import { storeContextOf } from './store/place.ts';
@@ -100,7 +100,7 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
     .option('--json', 'print JSON')
     .action(async (folder: string, file: string, _options: unknown, command: Command) => {
       // It uses LMDB, which takes a while to load.
-      const { salvageStore } = await import('./commands/salvage.ts');
+      const { salvageStore } = await import('./restore/run-salvage.ts');
       done(await salvageStore(folder, file, givenTo(command), io));
     });
   const copying = add(program, 'import', 'Copy the keys, leases, users and roles of a running etcd into a store.', [

@@ -572,7 +572,7 @@ function localCommands(program: Command, add: Add, io: Io, done: (code: number) 
     .option('--json', 'print JSON')
     .action(async (folder: string, options: RestoreOptions) => {
       // It uses LMDB, which takes a while to load.
-      const { restoreCluster } = await import('./commands/restore.ts');
+      const { restoreCluster } = await import('./restore/run.ts');
       done(await restoreCluster(folder, options, io));
     });
 }

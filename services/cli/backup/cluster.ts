@@ -13,7 +13,7 @@ import { isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
 import type { Placement } from '../../../shared/membership/groups.ts';
 import { countText } from '../../../shared/ops/text.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { next } from '../commands/restore.ts';
+import { next } from '../restore/run.ts';
 import { EXIT, nothingDone } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { describePlaced, listStores, placeStores } from '../restore/stores.ts';

@@ -14,7 +14,7 @@ import type { StoreEntry, StoresResult } from '../../../shared/machine/stores.ts
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
 import { executeAsSeen } from '../commands/machine.ts';
-import { copyOptionsOf, report } from '../commands/migrate.ts';
+import { copyOptionsOf, report } from '../commands/snapshot.ts';
 import { contextOf, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io } from '../io.ts';

@@ -1,4 +1,4 @@
-/** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
+/** The parent's part of a command that reads a learner's folder in a child process (`../child-process.ts`). */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/process/heap.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';

@@ -7,8 +7,8 @@ import { storeIdOf } from '../../../shared/host/store-ids.ts';
 import { boundsOf } from '../../../shared/kv/bounds.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
-import { withCatalog, workOf } from '../commands/backup.ts';
-import type { BackupOptions } from '../commands/backup.ts';
+import { withCatalog, workOf } from '../backup/run.ts';
+import type { BackupOptions } from '../backup/run.ts';
 import type { Io } from '../io.ts';
 import type { Keys } from './plan.ts';
 

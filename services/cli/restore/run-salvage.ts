@@ -7,8 +7,8 @@ import { LOST_IDENTITY, readIdentity } from '../../../shared/replica/identity.ts
 import { OfflineDisk } from '../../../shared/replica/lmdb/offline.ts';
 import { LogNumbers } from '../../../shared/replica/log-numbers.ts';
 import { Rows } from '../../../shared/replica/rows.ts';
-import type { Salvaged } from '../restore/salvaged.ts';
-import { OldSalvage } from '../restore/upgrade/salvage.ts';
+import type { Salvaged } from './salvaged.ts';
+import { OldSalvage } from './upgrade/salvage.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { keepingOwner } from '../../../shared/replica/lmdb/lock-file.ts';
 import { requireScannable } from '../../../shared/replica/lmdb/scannable.ts';
@@ -18,9 +18,9 @@ import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { superviseChild } from '../restore/ended.ts';
-import { Salvage } from '../restore/salvage.ts';
-import { disputedIn, lockLearnerDirectory } from '../restore/source.ts';
+import { superviseChild } from './ended.ts';
+import { Salvage } from './salvage.ts';
+import { disputedIn, lockLearnerDirectory } from './source.ts';
 import { saveRecords } from '../store/snapshot-file.ts';
 
 const REMEDY = 'Nothing can be salvaged from it: try the folder of another learner';
