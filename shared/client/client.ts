@@ -61,7 +61,7 @@ import type { Emitted, EventOf, Machine, MachineClient } from './machine/types.t
 import { defaultAddresses, isAddress } from './addresses.ts';
 import type { Addresses } from './addresses.ts';
 import { ProposeStream } from './propose-stream.ts';
-import { withRetries } from './retry.ts';
+import { callMember } from './member-call.ts';
 import type { Attempt, Call } from './retry.ts';
 import { Routes } from './routes.ts';
 import { Session, newClientKey } from './session.ts';
@@ -728,9 +728,9 @@ export class SynodClient {
   #toProposer<T>(log: string, bytes: number, deadline: Deadline, once: (attempt: Attempt) => Promise<T>): Promise<T> {
     const { attemptMs, failFast } = this.#options;
     const call = { routes: this.#proposers, log, deadline, attemptMs, failFast, effect: 'repeatable' } as const;
-    if (bytes <= SMALL_VALUE_BYTES) return withRetries(call, once);
+    if (bytes <= SMALL_VALUE_BYTES) return callMember(call, once);
     const admit: Call['admit'] = () => this.#window.take(log, bytes, deadline.limit(behindOthers));
-    return withRetries({ ...call, admit, roundTrip: this.#window.roundTrip }, once);
+    return callMember({ ...call, admit, roundTrip: this.#window.roundTrip }, once);
   }
 
   #toLearner<T>(
@@ -741,7 +741,7 @@ export class SynodClient {
   ): Promise<T> {
     const { attemptMs, failFast } = this.#options;
     const deadline = this.#deadline(options);
-    return withRetries({ routes: this.#learners, log, deadline, attemptMs, failFast, effect }, once);
+    return callMember({ routes: this.#learners, log, deadline, attemptMs, failFast, effect }, once);
   }
 }
 

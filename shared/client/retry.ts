@@ -1,4 +1,7 @@
-/** One call to proposers or learners: `retry` of base, with the choice of the member for each attempt. */
+/**
+ * The loop behind every call of the client, to a proposer, a learner or a store. It decides how much time each attempt
+ * gets, and keeps the outcome of all attempts. A `Target` chooses the connection and judges the errors.
+ */
 import { Backoff } from '../base/backoff.ts';
 import type { Permit } from '../base/budget.ts';
 import type { Clock, Random } from '../base/clock.ts';
@@ -8,150 +11,135 @@ import { DEFAULT_TIMING } from '../base/timing.ts';
 import type { RoundTrip } from '../base/timing.ts';
 import { realClock, realRandom } from '../process/clock.ts';
 import type { Connection } from '../rpc/connection.ts';
-import { abortedError, asClientError, closedError, isForeign, isOtherCluster } from './errors.ts';
+import { asClientError } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import { Failures } from './failures.ts';
-import { CONNECT_MS, reach } from './routes.ts';
-import type { Routes } from './routes.ts';
-import { OutOfTime } from './waiting.ts';
 import type { Deadline } from './waiting.ts';
 
-/** Attempts of a read behind a balancer, which may choose the same learner again. */
-const BALANCED_ATTEMPTS = 5;
-const WAIT_MS_MAX = DEFAULT_TIMING.roundMs;
+/** The longest wait between two attempts, in milliseconds. */
+export const WAIT_MS_MAX = DEFAULT_TIMING.roundMs;
 
-/** The waits between the attempts of a call. */
+/** Creates the growing random waits between the attempts of one call. */
 export function callBackoff(random = realRandom): Backoff {
   return new Backoff(DEFAULT_TIMING.backoffMsMin, WAIT_MS_MAX, random);
 }
 
-export interface Attempt {
-  readonly connection: Connection;
-  readonly timeoutMs: number;
-  /** An earlier attempt of this call may have taken effect, so this one must be marked as a retry (R12). */
-  readonly retry: boolean;
-}
-
 export interface Call extends Pick<RetryOptions, 'effect'> {
-  readonly routes: Routes;
-  readonly log: string;
-  readonly deadline: Pick<Deadline, 'leftMs' | 'signal' | 'text'>;
+  readonly deadline: Pick<Deadline, 'leftMs' | 'signal'>;
+  /**
+   * The time limit of one attempt, in milliseconds. It doubles after each round in which every address timed out. A
+   * request with the effect `once` cannot be repeated after a timeout, so it gets all the remaining time instead.
+   */
   readonly attemptMs: number;
-  readonly failFast: boolean;
-  /** Waits until an attempt may begin. Default: each may at once. */
+  /** Keeps `attemptMs` from doubling. */
+  readonly isAttemptFixed?: boolean;
+  /** Waits until the client's send window has room for an attempt. Default: no attempt waits. */
   readonly admit?: (() => Promise<Permit>) | undefined;
-  /** Of calls like this one. It may lengthen the attempts, and hears how long they took together. */
+  /** The measured duration of similar calls. Its estimate replaces `attemptMs`, and a successful call updates it. */
   readonly roundTrip?: RoundTrip;
   readonly clock?: Clock;
   readonly random?: Random;
-  readonly connect?: typeof reach;
 }
 
-/** Runs `once` until it succeeds. Rejects with a ClientError whose outcome covers all attempts. */
-export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T>): Promise<T> {
-  const { routes, log, effect, deadline, connect = reach, clock = realClock } = call;
-  const { signal, leftMs: timeoutMs } = deadline;
+/** What a caller needs to send its request once. */
+export interface Attempt {
+  readonly connection: Connection;
+  readonly timeoutMs: number;
+  /** R12: an earlier attempt of this call may have taken effect, so this one must be marked as a retry. */
+  readonly retry: boolean;
+}
+
+/** What a target knows of the current attempt. */
+export interface Progress {
+  /** The number of this attempt, starting at 1. */
+  readonly number: number;
+  /** The errors of this call so far. */
+  readonly failures: Failures;
+  /** The time limit of this attempt after any doubling, in milliseconds. It may reach past the deadline. */
+  readonly attemptMs: number;
+  /** Shortens a duration so that it ends by the deadline of the call. Returns at least 1 ms. */
+  readonly upTo: (ms: number) => number;
+}
+
+/** When the next attempt follows: at once, after a backoff, or not at all. */
+export type NextAttempt = 'now' | 'later' | 'never';
+
+/** The addresses that one call may try, and the policy for moving between them. */
+export interface Target {
+  /** The number of addresses, which may change during the call. */
+  size(): number;
+  /** Chooses the connection for an attempt. */
+  pick(progress: Progress): Connection | Promise<Connection>;
+  /** Does whatever must succeed on that connection before the request is sent. */
+  prepare?(connection: Connection, progress: Progress): Promise<void>;
+  /** Records a failed attempt, and decides about the next one. `connection` is undefined if `pick` failed. */
+  failed(error: ClientError, connection: Connection | undefined, progress: Progress): NextAttempt;
+  /** The milliseconds that must remain for another attempt. Undefined keeps the default of the loop. */
+  reserveMs?(failures: Failures): number | undefined;
+  /** Builds the error that the call rejects with. */
+  finalError(failure: Failure, failures: Failures): ClientError;
+}
+
+/**
+ * Runs `send` until it succeeds, the target gives up, the deadline passes or the signal is aborted. With the effect
+ * `once`, no attempt follows one that may have taken effect. Rejects with a ClientError whose outcome covers all
+ * attempts.
+ */
+export function withRetries<T>(call: Call, target: Target, send: (attempt: Attempt) => Promise<T>): Promise<T> {
+  const { effect, roundTrip, clock = realClock } = call;
+  const { signal, leftMs: timeoutMs } = call.deadline;
   const end = clock.now() + timeoutMs;
   const upTo = (ms: number): number => Math.min(ms, Math.max(1, end - clock.now()));
-  const failures = new Failures(() => routes.size);
-  let when: 'now' | 'later' | 'never';
+  const failures = new Failures(() => target.size());
+  let next: NextAttempt;
   const options: RetryOptions = {
     clock,
     effect,
     signal,
     timeoutMs,
     backoff: callBackoff(call.random),
-    next: () => when,
-    // A stopped log may go on, so it gets nearly all of the time.
-    reserveMs: (attempts) =>
-      effect !== 'none' && stoppedAtAll(failures) ? WAIT_MS_MAX : effect === 'once' ? failures.reserveMs(attempts) : 0,
-    errorOf: (failure) => errorOf(call, failures, failure),
+    next: () => next,
+    reserveMs: (attempts) => target.reserveMs?.(failures) ?? (effect === 'once' ? failures.reserveMs(attempts) : 0),
+    errorOf: (failure) => target.finalError(failure, failures),
   };
   let permit: Permit | undefined;
   let spentMs = 0;
   const answer = retry(options, async ({ number, outcome }) => {
-    when = 'never';
-    throwIfGivenUp(call);
+    next = 'never';
     if (call.admit !== undefined) permit ??= await call.admit();
-    const connection =
-      (effect === 'none' && number > routes.size ? failures.insteadOfStopped : undefined) ?? routes.pick(log);
-    const usualMs = call.roundTrip?.timeoutMs ?? call.attemptMs;
-    const givenMs = upTo(effect === 'once' ? Infinity : failures.attemptMs(usualMs));
+    const usualMs = roundTrip?.timeoutMs ?? call.attemptMs;
+    const attemptMs = call.isAttemptFixed === true ? usualMs : failures.attemptMs(usualMs);
+    const progress = { number, failures, attemptMs, upTo };
+    const givenMs = upTo(effect === 'once' ? Infinity : attemptMs);
     const began = clock.now();
+    let connection: Connection | undefined;
+    let isSent = false;
     try {
-      await connect(connection, upTo(CONNECT_MS), signal);
-      throwIfGivenUp(call);
-      // Time spent on connecting reduces the call's time, not that of the attempt.
-      const result = await once({ connection, timeoutMs: upTo(givenMs), retry: outcome === 'unknown' });
-      routes.answered(connection);
-      call.roundTrip?.measured(spentMs + clock.now() - began);
+      connection = await target.pick(progress);
+      await target.prepare?.(connection, progress);
+      isSent = true;
+      // The time spent on connecting counts against the deadline of the call, but not against this attempt.
+      const result = await send({ connection, timeoutMs: upTo(givenMs), retry: outcome === 'unknown' });
+      roundTrip?.measured(spentMs + clock.now() - began);
       return result;
     } catch (thrown) {
-      const error = asClientError(thrown, connection.address);
+      const error = asClientError(thrown, connection?.address ?? '');
       const tookMs = clock.now() - began;
       spentMs += tookMs;
-      // The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum.
+      // The code alone does not reveal a timeout: a learner that had no time to ask a quorum reports UNAVAILABLE.
       const ranOut = error.code === 'DEADLINE_EXCEEDED' || tookMs >= givenMs / 2;
       const isCutShort = ranOut && givenMs < Math.min(call.attemptMs, timeoutMs) / 2;
-      failures.add(error, { connection, tookMs, isCutShort });
-      if (isOtherCluster(error)) routes.metOtherCluster(connection);
-      when = nextAttempt(call, failures, error, number);
-      // Also if this call cannot be repeated: the next one should go elsewhere.
-      if (when !== 'never') routes.callFailed(log, connection, error);
-      // A refused call lets others pass. A late one keeps its permit: behind all others, each would be late in turn.
+      failures.add(error, { connection, tookMs: isSent ? tookMs : 0, isCutShort });
+      if (signal?.aborted !== true) next = target.failed(error, connection, progress);
+      // A refused call releases its permit so that other calls can pass. A call that timed out keeps it: if it queued
+      // behind all others again, every call would time out in turn.
       if (error.code !== 'DEADLINE_EXCEEDED') {
         permit?.release();
         permit = undefined;
       }
-      throw error;
+      // A failure while connecting, logging in or probing for a quorum means that the request was not sent.
+      throw isSent ? error : error.withOutcome('none');
     }
   });
   return call.admit === undefined ? answer : answer.finally(() => permit?.release());
-}
-
-function nextAttempt(call: Call, failures: Failures, error: ClientError, attempts: number): 'now' | 'later' | 'never' {
-  const { routes, effect } = call;
-  if (call.deadline.signal?.aborted === true || routes.closed.aborted) return 'never';
-  if (call.failFast && failures.isNobodyThere) return 'never';
-  // Room comes only after minutes, and each attempt takes a slot.
-  if (error.reason === 'too-many-request-ids') return 'never';
-  // A log may be stopped at one learner and go on at the others.
-  const othersMayRead =
-    effect === 'none' &&
-    error.code === 'FAILED_PRECONDITION' &&
-    (attempts < (routes.mayBeBalanced(error) ? BALANCED_ATTEMPTS : routes.size) ||
-      failures.insteadOfStopped !== undefined);
-  if (!failures.mayPass(error) && !othersMayRead) return 'never';
-  // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
-  return attempts < routes.size || error.leader !== undefined ? 'now' : 'later';
-}
-
-function errorOf(call: Call, failures: Failures, { why, last: thrown, outcome, attempts }: Failure): ClientError {
-  if (why === 'aborted' || thrown === undefined) return abortedError(outcome);
-  if (call.routes.closed.aborted) return closedError(outcome);
-  const last = asClientError(thrown, '');
-  // The sequence number belongs to another value, so this one never took effect, however often it was sent.
-  if (last.code === 'ALREADY_EXISTS') return last;
-  // The time may also end in the wait for a permit.
-  const isLate = why === 'late' || (last instanceof OutOfTime && attempts > 1);
-  if (!isLate) return last.withOutcome(outcome);
-  // Each learner says UNAVAILABLE of a command, because another one may take it.
-  const stopped = call.effect === 'none' ? undefined : stoppedAtAll(failures);
-  if (stopped !== undefined) return stopped.with({ code: 'FAILED_PRECONDITION', outcome });
-  // The cluster may have been replaced.
-  const foreign = failures.saidByAll(isForeign);
-  if (foreign !== undefined) return foreign.withOutcome(outcome);
-  const { cause = last, areAllUnreachable: unreachable } = failures;
-  const message = `not done within ${call.deadline.text} and ${attempts} ${attempts === 1 ? 'try' : 'tries'}; last: ${cause.message}`;
-  const details = { address: cause.address, leader: cause.leader, unreachable, cause };
-  return new OutOfTime(unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED', message, outcome, details);
-}
-
-function stoppedAtAll(failures: Failures): ClientError | undefined {
-  return failures.saidByAll(({ reason }) => reason === 'log-stopped');
-}
-
-function throwIfGivenUp({ deadline, routes }: Call): void {
-  if (deadline.signal?.aborted === true) throw abortedError('none');
-  if (routes.closed.aborted) throw closedError('none');
 }

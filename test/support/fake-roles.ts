@@ -481,7 +481,7 @@ function shown(client: Uint8Array): Buffer {
   return Buffer.from(idOfClient(client), 'hex');
 }
 
-/** The limits of a call that may be repeated, for `withRetries`. */
+/** The limits of a call that may be repeated, for `callMember`. */
 export function limitsOf(leftMs: number, attemptMs: number) {
   const deadline = { leftMs, signal: undefined, text: `${leftMs} ms (timeoutMs)` };
   return { deadline, attemptMs, failFast: false, effect: 'repeatable' } as const;

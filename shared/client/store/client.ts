@@ -8,8 +8,7 @@ import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { realClock } from '../../process/clock.ts';
 import type { Interceptor } from '@grpc/grpc-js';
 import { hasReason } from '../../base/errors.ts';
-import { retry } from '../../base/retry.ts';
-import type { Failure, RetryOptions } from '../../base/retry.ts';
+import type { RetryOptions } from '../../base/retry.ts';
 import { securedBy } from '../tls.ts';
 import { connect } from '../../rpc/connection.ts';
 import type { Connection } from '../../rpc/connection.ts';
@@ -19,9 +18,10 @@ import type { Method } from '../../rpc/methods.ts';
 import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, asClientError, closedError, isOtherRole } from '../errors.ts';
-import { ATTEMPT_MS, Failures } from '../failures.ts';
+import { ATTEMPT_MS } from '../failures.ts';
 import { Link } from '../link.ts';
-import { callBackoff } from '../retry.ts';
+import { withRetries } from '../retry.ts';
+import type { Call, Target } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
@@ -62,8 +62,15 @@ export interface Persistence extends CallOptions, Pick<RetryOptions, 'effect'> {
 const READS =
   /\/(Range|Changes|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases|AuthStatus|(User|Role)(Get|List))$/;
 
-/** One attempt. `outcome` is that of the attempts before it. */
-type Attempt<T> = (connection: Connection, tuning: CallTuning, outcome: Outcome) => Promise<T>;
+/** Sends a request once. `isRetry` is true if an earlier attempt of the same call may have taken effect. */
+type Send<T> = (connection: Connection, tuning: CallTuning, isRetry: boolean) => Promise<T>;
+
+/** The limits of `using`. Its target decides by itself which failures allow the request to be sent again. */
+const WITHOUT_TIME_LIMIT: Call = {
+  effect: 'repeatable',
+  deadline: { leftMs: Infinity, signal: undefined },
+  attemptMs: Infinity,
+};
 
 export interface StoreCall {
   /** It does the same when it is made twice, so another address may be asked where one is silent. */
@@ -178,35 +185,33 @@ export class StoreClient {
   }
 
   /**
-   * Does something with a connection. Where nobody answers, and the work may be repeated, the next address is asked,
-   * each one once. Unlike `persist`, it sets no time limit: it is for downloads, and for callers that retry by
-   * themselves. It rejects with the last error, or with an earlier answer if the last address is down. The outcome
-   * covers all tries.
+   * Runs `run` on a connection, and tries each address at most once. It moves on to the next address if the request was
+   * not sent, or if it is `repeatable` and the address is silent or unavailable. Unlike `persist`, it sets no time
+   * limit: it is for downloads, and for callers that retry by themselves.
+   *
+   * Rejects with the last error, or with an earlier refusal if the last address is down. The outcome covers all attempts.
    */
   using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
-    let connection: Connection | undefined;
     let logins = 0;
-    let answered: ClientError | undefined;
-    const next = (error: Error, attempts: number): 'now' | 'never' => {
-      if (!(error instanceof ClientError)) return 'never';
-      if (isLoggedOut(error) && logins++ === 0 && this.recover(error, error.address)) return 'now';
-      this.failed(error, connection);
-      const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
-      const isElsewhere = isUnsent || (repeatable && isAway(error));
-      if (!isElsewhere || attempts - logins >= this.#addresses.length || !this.recover(error, error.address))
-        return 'never';
-      if (!error.silent && this.#links.get(error.address)?.connection.isUp === true) answered = error;
-      return 'now';
+    let refusal: ClientError | undefined;
+    const target: Target = {
+      size: () => this.#addresses.length,
+      pick: () => this.connection(),
+      failed: (error, connection, { number }) => {
+        if (isLoggedOut(error) && logins++ === 0 && this.recover(error, error.address)) return 'now';
+        this.failed(error, connection);
+        const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
+        const mayMoveOn = (isUnsent || (repeatable && isAway(error))) && number - logins < this.#addresses.length;
+        if (!mayMoveOn || !this.recover(error, error.address)) return 'never';
+        if (!error.silent && this.#links.get(error.address)?.connection.isUp === true) refusal = error;
+        return 'now';
+      },
+      finalError: ({ last, outcome }) => {
+        const error = asClientError(last, '');
+        return (error.unreachable ? (refusal ?? error) : error).withOutcome(outcome);
+      },
     };
-    const errorOf = ({ last, outcome }: Failure): Error => {
-      if (!(last instanceof ClientError)) return last ?? closedError(outcome);
-      return (last.unreachable ? (answered ?? last) : last).withOutcome(outcome);
-    };
-    return retry({ clock: realClock, backoff: callBackoff(), effect: 'repeatable', next, errorOf }, async () => {
-      connection = undefined;
-      connection = await this.connection();
-      return run(connection);
-    });
+    return withRetries(WITHOUT_TIME_LIMIT, target, ({ connection }) => run(connection));
   }
 
   /** One request, until it is answered. See `persist`. */
@@ -218,19 +223,19 @@ export class StoreClient {
    * Where `using` asks each address once, this goes on until its time is up. Rejects with a ClientError whose outcome
    * covers all attempts.
    */
-  async persist<T>(how: Persistence, attempt: Attempt<T>): Promise<T> {
+  async persist<T>(how: Persistence, send: Send<T>): Promise<T> {
     const over = linkedTo(how.signal, this.closed);
     try {
-      return await this.#persist({ ...how, signal: over.signal }, attempt);
+      return await this.#persist({ ...how, signal: over.signal }, send);
     } finally {
       over.abort();
     }
   }
 
   /** A call that gives something back, and that `close` lets finish. Resolves with whether it has succeeded. */
-  lastWord(timeoutMs: number | undefined, attempt: Attempt<unknown>): Promise<boolean> {
+  lastWord(timeoutMs: number | undefined, send: Send<unknown>): Promise<boolean> {
     const how = { effect: 'none', timeoutMs: timeoutMs ?? this.timeoutMs, signal: this.#ended.signal } as const;
-    const said = this.#persist(how, attempt)
+    const said = this.#persist(how, send)
       .then(
         () => true,
         (error: unknown) => {
@@ -243,55 +248,42 @@ export class StoreClient {
     return said;
   }
 
-  #persist<T>(how: Persistence & { readonly signal: AbortSignal }, attempt: Attempt<T>): Promise<T> {
+  #persist<T>(how: Persistence & { readonly signal: AbortSignal }, send: Send<T>): Promise<T> {
     const { signal, effect, timeoutMs = this.#place.timeoutMs } = how;
-    const call = { began: performance.now(), timeoutMs };
-    const upTo = (ms: number): number => Math.max(1, Math.min(ms, call.began + timeoutMs - performance.now()));
-    const failures = new Failures(() => this.#addresses.length);
-    let when: 'now' | 'later' | 'never' = 'never';
-    const options: RetryOptions = {
-      clock: realClock,
-      backoff: callBackoff(),
-      effect,
-      signal,
-      timeoutMs,
-      next: () => when,
-      reserveMs: (attempts) => (effect === 'once' ? failures.reserveMs(attempts) : 0),
-      errorOf: ({ why, last, outcome }) => {
+    const began = performance.now();
+    const target: Target = {
+      size: () => this.#addresses.length,
+      pick: ({ attemptMs, upTo }) => this.#reach(upTo(attemptMs), signal),
+      prepare: async (connection, { attemptMs, upTo }) => {
+        if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(connection.address))
+          await this.#requireQuorum(connection, { began, timeoutMs }, { timeoutMs: upTo(attemptMs), signal });
+      },
+      failed: (error, connection, { number, failures }) => {
+        const hasUntriedAddress = number < this.#addresses.length;
+        const failsFast = this.closed.aborted || (this.#place.failFast === true && timeoutMs < Infinity);
+        this.failed(error, connection);
+        const mayRetry = this.recover(error, connection?.address ?? error.address);
+        if (!mayRetry || (failsFast && failures.isNobodyThere)) return 'never';
+        return hasUntriedAddress ? 'now' : 'later';
+      },
+      finalError: ({ why, last, outcome }, { cause }) => {
         if (why === 'aborted') return givenUp(signal, outcome);
         const error = asClientError(last, '');
-        return why === 'late' ? this.#late(failures.cause ?? error, timeoutMs, outcome) : error.withOutcome(outcome);
+        return why === 'late' ? this.#late(cause ?? error, timeoutMs, outcome) : error.withOutcome(outcome);
       },
     };
-    return retry(options, async ({ number, outcome }) => {
-      const attemptMs = how.attemptMs ?? failures.attemptMs(this.#place.attemptMs ?? ATTEMPT_MS);
-      const isCutShort = upTo(attemptMs) < Math.min(attemptMs, timeoutMs) / 2;
-      const [began, size] = [performance.now(), this.#addresses.length];
-      let [address, isSent] = [this.#addresses[this.#at], false];
-      let connection: Connection | undefined;
-      try {
-        connection = await this.#reach(upTo(attemptMs), signal);
-        address = connection.address;
-        if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(address))
-          await this.#requireQuorum(connection, call, { timeoutMs: upTo(attemptMs), signal });
-        isSent = true;
-        const tuning = { timeoutMs: upTo(effect === 'once' ? Infinity : attemptMs), signal };
-        const answer = await attempt(connection, tuning, outcome);
-        this.heard(connection, answer, effect === 'none' ? 'none' : 'unknown');
-        this.#answered.add(address);
-        return answer;
-      } catch (thrown) {
-        const error = asClientError(thrown, address ?? '');
-        if (!signal.aborted) {
-          failures.add(error, { connection, tookMs: isSent ? performance.now() - began : 0, isCutShort });
-          const isHasty = this.closed.aborted || (this.#place.failFast === true && timeoutMs < Infinity);
-          const isHopeless = isHasty && failures.isNobodyThere;
-          this.failed(error, connection);
-          when = !this.recover(error, address) || isHopeless ? 'never' : number < size ? 'now' : 'later';
-        }
-        // What fails before the request itself has changed nothing.
-        throw isSent ? error : error.withOutcome('none');
-      }
+    const call: Call = {
+      effect,
+      deadline: { leftMs: timeoutMs, signal },
+      attemptMs: how.attemptMs ?? this.#place.attemptMs ?? ATTEMPT_MS,
+      isAttemptFixed: how.attemptMs !== undefined,
+    };
+    return withRetries(call, target, async (attempt) => {
+      const { connection } = attempt;
+      const answer = await send(connection, { timeoutMs: attempt.timeoutMs, signal }, attempt.retry);
+      this.heard(connection, answer, effect === 'none' ? 'none' : 'unknown');
+      this.#answered.add(connection.address);
+      return answer;
     });
   }
 

@@ -161,8 +161,8 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
     const end = performance.now() + (options.timeoutMs ?? this.#client.timeoutMs);
     let isInDoubt = false;
     // Of all attempts, at most one finds the position as it was.
-    const answer = await this.#client.persist({ ...options, effect: 'repeatable' }, (connection, tuning, outcome) => {
-      isInDoubt = outcome === 'unknown';
+    const answer = await this.#client.persist({ ...options, effect: 'repeatable' }, (connection, tuning, isRetry) => {
+      isInDoubt = isRetry;
       return connection.unary(KVService.txn, request, tuning);
     });
     const found = foundBy(answer);

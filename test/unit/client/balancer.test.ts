@@ -10,7 +10,7 @@ import { lackingError } from '../../../services/learner/serve/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { Link, SWITCH_EVERY_MS } from '../../../shared/client/link.ts';
-import { withRetries } from '../../../shared/client/retry.ts';
+import { callMember } from '../../../shared/client/member-call.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
 import { Silence } from '../../../shared/client/store/silence.ts';
@@ -34,7 +34,7 @@ async function call(error: SynodError, bad: number, reads = true, addresses = ['
     return () => undefined;
   };
   const limits = limitsOf(5_000, 500);
-  const end = await withRetries(
+  const end = await callMember(
     {
       routes,
       log: 'a',
@@ -155,7 +155,7 @@ test.each(['learner', 'proposer'])(
     const refusal = new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none').because(
       'other-cluster',
     );
-    await expect(withRetries({ routes, log: 'a', ...limits }, () => Promise.reject(refusal))).rejects.toBe(refusal);
+    await expect(callMember({ routes, log: 'a', ...limits }, () => Promise.reject(refusal))).rejects.toBe(refusal);
     expect(routes.pick('a')).not.toBe(first);
   },
 );
@@ -165,7 +165,7 @@ test('after a command with outcome unknown, the next one goes to another learner
   cleanups.push(() => routes.close());
   const limits = limitsOf(600_000, 500);
   const once = jest.fn(() => Promise.reject(SILENCE));
-  const command = withRetries({ routes, log: 'a', ...limits, effect: 'once' as const, connect: async () => {} }, once);
+  const command = callMember({ routes, log: 'a', ...limits, effect: 'once' as const, connect: async () => {} }, once);
   await expect(command).rejects.toMatchObject({ outcome: 'unknown' });
   expect([once.mock.calls.length, routes.pick('a').address]).toEqual([1, '127.0.0.1:2']);
 });

@@ -5,7 +5,7 @@ import { DEFAULT_TIMING, RoundTrip } from '../../../shared/base/timing.ts';
 import { ClientError, abortedError } from '../../../shared/client/errors.ts';
 import { Failures } from '../../../shared/client/failures.ts';
 import { OutOfTime } from '../../../shared/client/waiting.ts';
-import { withRetries } from '../../../shared/client/retry.ts';
+import { callMember } from '../../../shared/client/member-call.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { OtherStores } from '../../../shared/client/store/errors.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
@@ -31,7 +31,7 @@ async function ends(
     },
   };
   const routes = new Routes('proposer', [ADDRESS], 0);
-  const call = withRetries(
+  const call = callMember(
     {
       routes,
       log: 'a',
@@ -77,7 +77,7 @@ test.each([
   const admit = jest.fn(() => Promise.reject<Permit>(end)).mockResolvedValueOnce(new Permit(1, release));
   const once = jest.fn(() => Promise.reject(new ClientError('RESOURCE_EXHAUSTED', 'the journals are full', 'unknown')));
   const options = { ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve(), admit };
-  const error = await withRetries(options, once).catch((thrown: unknown) => thrown as ClientError);
+  const error = await callMember(options, once).catch((thrown: unknown) => thrown as ClientError);
   routes.close();
   expect([error.code, error.outcome]).toEqual([end.code, 'unknown']);
   expect([once.mock.calls.length, release.mock.calls.length]).toEqual([1, 1]);
@@ -92,7 +92,7 @@ test.each([
   const release = jest.fn();
   const admit = jest.fn(() => Promise.resolve(new Permit(1, release)));
   const once = jest.fn(() => Promise.resolve()).mockRejectedValueOnce(new ClientError(code, 'no', 'none'));
-  await withRetries({ ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve(), admit }, once);
+  await callMember({ ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve(), admit }, once);
   routes.close();
   expect([admit.mock.calls.length, release.mock.calls.length]).toEqual([permits, permits]);
 });
@@ -101,7 +101,7 @@ test('a request is not sent again to a log that has no room for its id', async (
   const routes = new Routes('proposer', [ADDRESS], 0);
   const full = new ClientError('RESOURCE_EXHAUSTED', 'no room', 'none').because('too-many-request-ids');
   const once = jest.fn(() => Promise.resolve()).mockRejectedValueOnce(full);
-  const call = withRetries({ ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve() }, once);
+  const call = callMember({ ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve() }, once);
   await expect(call).rejects.toMatchObject({ reason: 'too-many-request-ids' });
   routes.close();
 });
@@ -119,7 +119,7 @@ async function cutShort(share: number, code: ClientError['code']): Promise<strin
   };
   const routes = new Routes('proposer', [ADDRESS], 0);
   const options = { routes, log: 'a', ...limitsOf(1_000, 500) };
-  const call = withRetries(
+  const call = callMember(
     {
       ...options,
       deadline: { ...options.deadline, text: '1500 ms (--timeout)' },
@@ -169,7 +169,7 @@ test.each([
   const pick = routes.pick.bind(routes);
   let missed = 0;
   routes.pick = (log) => (missed > 0 ? stopped! : pick(log));
-  const read = withRetries(
+  const read = callMember(
     {
       ...{
         routes,
@@ -200,7 +200,7 @@ test('a read is refused once every learner was asked, because a log may be stopp
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
   const asked: string[] = [];
   const ask = (reads: boolean, stopped: number): Promise<string> =>
-    withRetries(
+    callMember(
       {
         ...{ routes, log: 'a', ...limitsOf(1_000, 500), effect: reads ? ('none' as const) : ('repeatable' as const) },
         connect: () => Promise.resolve(),
@@ -226,7 +226,7 @@ test('a read is refused once every learner was asked, because a log may be stopp
 
 test('a call whose proposers are all gone from the list says what its earlier attempt may have done', async () => {
   const routes = new Routes('proposer', ['127.0.0.1:1'], 0);
-  const call = withRetries(
+  const call = callMember(
     {
       ...{ routes, log: 'a', ...limitsOf(1_000, 500) },
       connect: () => Promise.resolve(),
@@ -247,7 +247,7 @@ test('attempts get more time once every proposer was too late, so a slow cluster
     queueMicrotask(run);
     return () => undefined;
   };
-  await withRetries(
+  await callMember(
     {
       ...{ routes, log: 'a', ...limitsOf(60_000, 100) },
       clock: { now: () => 0, after },
@@ -277,7 +277,7 @@ test.each([
     return () => undefined;
   };
   const routes = new Routes('learner', [ADDRESS, '127.0.0.1:2'], 0);
-  const ended = await withRetries(
+  const ended = await callMember(
     {
       ...{
         routes,
@@ -316,7 +316,7 @@ test.each([
   };
   const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
   const times = { ...limitsOf(60_000, 20), clock: { now: () => now, after } };
-  const call = withRetries(
+  const call = callMember(
     { routes, log: 'a', ...times, random: { next: () => 0.5 }, connect: () => Promise.resolve() },
     ({ connection: { address } }) => {
       if (address !== ADDRESS)
@@ -358,7 +358,7 @@ test.each([3, 4])('the answer of a member is the cause although another one is d
   };
   const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
   const times = { ...limitsOf(60_000, 20), clock: { now: () => now, after } };
-  const call = withRetries({ routes, log: 'a', ...times, connect: () => Promise.resolve() }, () => {
+  const call = callMember({ routes, log: 'a', ...times, connect: () => Promise.resolve() }, () => {
     if (++tries === last) now = 60_000;
     const unreachable = tries % 2 === 0;
     return Promise.reject(
@@ -383,7 +383,7 @@ test.each([
   const routes = new Routes('learner', [ADDRESS, ...down], 0);
   const limits = limitsOf(5_000, 2_000);
   const ports = { clock: { now: () => now, after }, random: { next: () => 0.5 }, connect: () => Promise.resolve() };
-  const call = withRetries(
+  const call = callMember(
     { routes, log: 'a', ...limits, ...ports, effect: isOnce ? 'once' : 'repeatable' },
     ({ connection: { address }, timeoutMs }) => {
       if (address !== ADDRESS)
@@ -435,7 +435,7 @@ test('where large values take longer than an attempt, only the first of them is 
   const call = { ...limitsOf(60_000, 2_000), routes, log: 'a', clock, connect: () => Promise.resolve(), roundTrip };
   let attempts = 0;
   for (let i = 0; i < 10; i++)
-    await withRetries(call, ({ timeoutMs }) => {
+    await callMember(call, ({ timeoutMs }) => {
       attempts++;
       now += Math.min(timeoutMs, NEEDED_MS);
       const late = new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { address: ADDRESS });

@@ -9,7 +9,7 @@ import type { Context } from '../../../services/cli/context.ts';
 import { connect } from '../../../shared/client/index.ts';
 import { followTrace } from '../../../shared/client/trace.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { withRetries } from '../../../shared/client/retry.ts';
+import { callMember } from '../../../shared/client/member-call.ts';
 import { reach, Routes } from '../../../shared/client/routes.ts';
 import { Connection, connect as connectTo } from '../../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -51,7 +51,7 @@ async function asked(addresses: readonly string[], leader: string, count: number
     connect,
   };
   for (let call = 0; call < count; call++)
-    await withRetries(options, ({ connection }) => {
+    await callMember(options, ({ connection }) => {
       routes.leads('a', connection, { leaderAddress: leader });
       return Promise.resolve();
     });
