@@ -1,10 +1,8 @@
 /** The follower that writes a backup, as a program: `synod backup --help`. */
 import { SynodError } from '../../shared/base/errors.ts';
 import { openTarget } from '../../shared/backup/target.ts';
-import { readTls } from '../../shared/client/addresses.ts';
 import { configure, runMain } from '../../shared/host/main.ts';
-import { operate } from '../../shared/ops/credential.ts';
-import { findEndpoints } from '../../shared/ops/endpoints.ts';
+import { locateCluster } from '../../shared/ops/locate.ts';
 import { UsageError } from '../../shared/ops/usage.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { Lifecycle } from '../../shared/process/lifecycle.ts';
@@ -31,11 +29,12 @@ runMain(async () => {
   // As with synodctl, the flag --port-base wins over the variable of the endpoints.
   const named = isFlag('port.base') && !isFlag('endpoints') ? undefined : config.endpoints;
   const where = named === undefined ? { portBase: String(config['port.base']) } : { endpoints: named };
-  const files = readTls({}, { ca: config['tls.ca'], cert: config['tls.cert'], key: config['tls.key'] });
+  const files = { tlsCa: config['tls.ca'], tlsCert: config['tls.cert'], tlsKey: config['tls.key'] };
+  // The settings have read all other variables already.
+  const env = { SYNOD_DISCOVERY_SERVER: process.env['SYNOD_DISCOVERY_SERVER'] };
   const findAll = async (): Promise<Learners> => {
     try {
-      const endpoints = await findEndpoints(where, { env: process.env, listens });
-      const tls = typeof files === 'object' ? files : operate(endpoints, config.secret);
+      const { endpoints, tls } = await locateCluster({ ...where, ...files, secret: config.secret }, { env, listens });
       return { addresses: endpoints.reachable('learner'), tls };
     } catch (error) {
       throw error instanceof UsageError ? new SynodError('INVALID_ARGUMENT', error.message) : error;

@@ -1,13 +1,11 @@
 /** What all commands share. */
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { connect } from '../../shared/client/index.ts';
-import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
-import { readTls } from '../../shared/client/addresses.ts';
+import type { SynodClient } from '../../shared/client/index.ts';
 import { readDuration, readSize, sizeText } from '../../shared/process/config/units.ts';
-import { givenSecret, operate } from '../../shared/ops/credential.ts';
 import type { SecretOptions } from '../../shared/ops/credential.ts';
-import { findEndpoints } from '../../shared/ops/endpoints.ts';
 import type { EndpointOptions, RoleName } from '../../shared/ops/endpoints.ts';
+import { locateCluster } from '../../shared/ops/locate.ts';
 import type { Reach } from '../../shared/ops/reach.ts';
 import { EXIT } from './exit.ts';
 import { UsageError } from '../../shared/ops/usage.ts';
@@ -29,8 +27,7 @@ export interface Context extends Reach {
 }
 
 export async function contextOf(options: CommonOptions, io: Io): Promise<Context> {
-  const endpoints = await findEndpoints(options, io, timeoutOf(options));
-  const tls = tlsOf(options, io.env) ?? operate(endpoints, givenSecret(options, io.env));
+  const { endpoints, tls } = await locateCluster(options, io, timeoutOf(options));
   return {
     io,
     json: options.json ?? false,
@@ -46,17 +43,6 @@ export function timeoutOf({ timeout }: Pick<CommonOptions, 'timeout'>): number {
   return /^\d+$/.test(timeout)
     ? 1_000 * parseSeconds(timeout, '--timeout', 86_400)
     : parseDuration(timeout, '--timeout', 1, 86_400_000);
-}
-
-/** The files of flags, or else of the variables that the roles have, too. */
-export function tlsOf(
-  { tlsCa, tlsCert, tlsKey }: Pick<CommonOptions, 'tlsCa' | 'tlsCert' | 'tlsKey'>,
-  env: Io['env'],
-): TlsFiles | undefined {
-  const files = readTls(env, { ca: tlsCa, cert: tlsCert, key: tlsKey });
-  if (files === 'half')
-    throw new UsageError('a certificate and its key belong together: give both --tls-cert and --tls-key, or neither');
-  return files;
 }
 
 /** Runs with a client that knows these roles, and closes it. */

@@ -8,7 +8,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
-import { readPortBase } from '../../shared/client/addresses.ts';
+import { readPortBase } from '../../shared/client/locate.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { readConfigurations } from '../../shared/journal/state-files.ts';

@@ -52,6 +52,14 @@ export function localClusters(): LocalCluster[] {
   );
 }
 
+/** Returns the cluster that owns any of these addresses. */
+export function findClusterAt(
+  addresses: readonly string[],
+  clusters: readonly LocalCluster[],
+): LocalCluster | undefined {
+  return clusters.find((cluster) => addresses.some((address) => cluster.addresses.includes(address)));
+}
+
 /** A process that was killed leaves its note behind, and others may have its ports by now. */
 function ownNotes(): { readonly file: string; readonly isAlive: boolean }[] {
   return (attempt(() => readdirSync(tmpdir())) ?? []).flatMap((name) => {
@@ -82,7 +90,7 @@ function attempt<T>(run: () => T): T | undefined {
  * this user's local cluster, or else that of SYNOD_SECRET.
  */
 export async function asOperator<T>(addresses: readonly string[], run: () => Promise<T>): Promise<T> {
-  const own = localClusters().find((cluster) => addresses.some((address) => cluster.addresses.includes(address)));
+  const own = findClusterAt(addresses, localClusters());
   const [to, secret] = own === undefined ? [addresses, process.env['SYNOD_SECRET']] : [own.addresses, own.secret];
   const hide = showSecrets((address) => (to.includes(address) && secret !== '' ? secret : undefined));
   try {

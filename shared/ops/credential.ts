@@ -7,7 +7,7 @@ import { clientHeader } from '../client/client.ts';
 import type { TlsFiles } from '../client/index.ts';
 import { START, USUAL } from '../client/local-ports.ts';
 import { showSecrets } from '../rpc/keyring.ts';
-import { localClusters } from '../client/local-clusters.ts';
+import { findClusterAt, localClusters } from '../client/local-clusters.ts';
 import type { LocalCluster } from '../client/local-clusters.ts';
 import { hostOf, isLoopback } from '../rpc/loopback.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
@@ -16,7 +16,7 @@ import { ask } from './reach.ts';
 import { UsageError } from './usage.ts';
 
 export interface SecretOptions {
-  readonly secret?: string;
+  readonly secret?: string | undefined;
   readonly data?: string;
 }
 
@@ -25,7 +25,7 @@ const secrets = new Map<string, string | undefined>();
 const source = (address: string): string | undefined => secrets.get(address);
 
 /** For a cluster that another user runs, or that `synodctl init` has made. Throws UsageError. */
-export function givenSecret({ secret, data }: SecretOptions, env: Surroundings['env']): string | undefined {
+export function findSecret({ secret, data }: SecretOptions, env: Surroundings['env']): string | undefined {
   const given = secret ?? (data === undefined ? env['SYNOD_SECRET'] : secretIn(data));
   if (given === undefined || given === '') return undefined;
   if (/^[!-~]+$/.test(given)) return given;
@@ -41,9 +41,9 @@ function secretIn(data: string): string {
 }
 
 /** Has calls to these members show their secret, or returns the operator's files if they are a local cluster with TLS. */
-export function operate({ places }: Endpoints, given: string | undefined): TlsFiles | undefined {
+export function useClusterCredential({ places }: Endpoints, given: string | undefined): TlsFiles | undefined {
   const addresses = places.map(({ address }) => address);
-  const own = clusterAt(addresses, localClusters());
+  const own = findClusterAt(addresses, localClusters());
   // Any program may listen on a port that only larger clusters use.
   const likely = places.flatMap(({ role, id, address, isGuessed }) =>
     isGuessed === true && id > USUAL[role] ? [] : address,
@@ -55,20 +55,17 @@ export function operate({ places }: Endpoints, given: string | undefined): TlsFi
 }
 
 /** The same for the addresses of a store, which may also be those of an etcd. */
-export async function operateStore(
+export async function useStoreCredential(
   addresses: readonly string[],
   given: string | undefined,
 ): Promise<TlsFiles | undefined> {
   const clusters = addresses.some((address) => isLoopback(hostOf(address))) ? localClusters() : [];
-  const own = clusterAt(addresses, clusters) ?? clusterAt(addresses, await Promise.all(clusters.map(withAllStores)));
+  const own =
+    findClusterAt(addresses, clusters) ?? findClusterAt(addresses, await Promise.all(clusters.map(withAllStores)));
   showSecrets(source);
   for (const address of addresses)
     secrets.set(address, own === undefined ? given : own.addresses.includes(address) ? own.secret : undefined);
   return own?.tls;
-}
-
-function clusterAt(addresses: readonly string[], clusters: readonly LocalCluster[]): LocalCluster | undefined {
-  return clusters.find((cluster) => addresses.some((address) => cluster.addresses.includes(address)));
 }
 
 async function withAllStores(cluster: LocalCluster): Promise<LocalCluster> {

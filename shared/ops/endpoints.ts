@@ -1,6 +1,7 @@
 /** Where the cluster is: named with --endpoints, by addresses or names that DNS knows, or a local one found by its port base. */
 import { ClientError } from '../client/index.ts';
-import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../client/addresses.ts';
+import { isAddress, locate, parsePortBase, splitEndpoint } from '../client/locate.ts';
+import type { Env, LocationFlags } from '../client/locate.ts';
 import type { storeUrlAt } from '../client/addresses.ts';
 import { SynodError } from '../base/errors.ts';
 import { ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
@@ -10,7 +11,7 @@ import { NoAnswer } from '../host/discovery/directory.ts';
 import type { MemberLookup } from '../host/discovery/directory.ts';
 import { DnsLookup } from '../host/discovery/dns-lookup.ts';
 import { UsageError } from './usage.ts';
-import { DEFAULT_PORT_BASE, FIRST_PORT, HOST, LOOKED_AT, ROLES, START, USUAL } from '../client/local-ports.ts';
+import { FIRST_PORT, HOST, LOOKED_AT, ROLES, START, USUAL } from '../client/local-ports.ts';
 import type { RoleName } from '../client/local-ports.ts';
 
 export { LOOKED_AT, ROLES } from '../client/local-ports.ts';
@@ -36,7 +37,7 @@ export interface EndpointOptions {
 
 /** What a cluster is found by, besides flags. */
 export interface Surroundings {
-  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly env: Env;
   /** Whether something listens on an address. */
   readonly listens: (address: string) => Promise<boolean>;
   /** Asks a learner where it serves the default store. Default: whoever listens on that port is believed. */
@@ -100,21 +101,21 @@ export function guessedAmong(places: readonly Place[]): string[] {
   return places.flatMap(({ address, isGuessed }) => (isGuessed === true ? address : []));
 }
 
-/** Flags come before the environment, endpoints before a port base. Throws UsageError for what is neither. `patienceMs`: for a silent DNS. */
-export async function findEndpoints(options: EndpointOptions, io: Surroundings, patienceMs = 0): Promise<Endpoints> {
-  if (options.endpoints !== undefined) return named(options.endpoints, '--endpoints', io, patienceMs);
-  if (options.portBase !== undefined) return local(parsePortBase(options.portBase, '--port-base'), io);
-  const { SYNOD_ENDPOINTS: endpoints, SYNOD_PORT_BASE: portBase } = io.env;
-  if (endpoints !== undefined && endpoints !== '') return named(endpoints, 'SYNOD_ENDPOINTS', io, patienceMs);
-  if (portBase !== undefined && portBase !== '') return local(parsePortBase(portBase, 'SYNOD_PORT_BASE'), io);
-  return local(DEFAULT_PORT_BASE, io);
+/**
+ * Finds the members that the flags or the environment name. `patienceMs` is how long to keep asking a DNS server that
+ * does not answer. Throws UsageError for an invalid setting.
+ */
+export async function findEndpoints(flags: LocationFlags, io: Surroundings, patienceMs = 0): Promise<Endpoints> {
+  const { members } = locate(flags, io.env);
+  if (members.kind === 'portBase') return local(parsePortBase(members), io);
+  return named(members.value, members.name, io, patienceMs);
 }
 
 /** `proposer=host:7201,learner=host:7301,acceptor=host:7101`; several of a role in the order of their ids. */
 export function parseEndpoints(given: string, name: string): Endpoints {
   const places: Place[] = [];
   for (const part of given.split(',')) {
-    const { role, address } = readEndpoint(part);
+    const { role, address } = splitEndpoint(part);
     if (role === undefined || !isAddress(address))
       throw new UsageError(
         `${name} must be a list such as proposer=127.0.0.1:7201,learner=127.0.0.1:7301, or of names that DNS knows, such as ` +
@@ -136,7 +137,7 @@ async function named(
 ): Promise<Endpoints> {
   const [fixed, services]: [string[], { readonly role: RoleName; readonly name: DnsName }[]] = [[], []];
   for (const part of given.split(',')) {
-    const { role, address } = readEndpoint(part);
+    const { role, address } = splitEndpoint(part);
     const service = parseDnsName(address);
     if (role === undefined || role === 'store' || service === undefined) fixed.push(part);
     else services.push({ role, name: service });
@@ -199,13 +200,6 @@ function serverOf(env: Surroundings['env']): HostPort | undefined {
   if (server === undefined)
     throw new UsageError(`SYNOD_DISCOVERY_SERVER must be IP:PORT of a DNS server, not ${JSON.stringify(given)}`);
   return server;
-}
-
-/** Throws UsageError with the name of the flag or variable. */
-export function parsePortBase(given: string, name: string): number {
-  const base = readPortBase(given);
-  if (base !== undefined) return base;
-  throw new UsageError(`${name} must be ${PORT_BASES}, not ${JSON.stringify(given)}`);
 }
 
 /** More closed ports in a row are not taken for members that are down: the open port above them may be another program's. */

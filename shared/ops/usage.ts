@@ -1,4 +1,2 @@
-/** A command line, or a request of the console, that cannot be meant. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-}
+/** The error for invalid input to an operator's tool. It is declared in base because the client parses the same settings. */
+export { UsageError } from '../base/usage.ts';

@@ -1,9 +1,9 @@
 /** What the flags and the environment say about a store. */
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
-import { givenSecret, operateStore } from '../../../shared/ops/credential.ts';
-import { findStore, parseUser } from '../../../shared/ops/store/place.ts';
-import { timeoutOf, tlsOf } from '../context.ts';
+import { locateStore } from '../../../shared/ops/locate.ts';
+import { parseUser } from '../../../shared/ops/store/place.ts';
+import { timeoutOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
 import type { Io } from '../io.ts';
 import { changeBy } from '../one-change.ts';
@@ -30,16 +30,6 @@ export function changeStore<T>({ io, place }: StoreContext, change: (client: Sto
 }
 
 async function placeOf(options: StoreOptions, io: Io): Promise<StorePlace> {
-  const tls = tlsOf(options, io.env);
   const user = parseUser(options.user, '--user', io.env);
-  const found = await findStore(options, tls, io);
-  const own = tls ?? (await operateStore(found.addresses, givenSecret({}, io.env)));
-  return {
-    failFast: true,
-    mayBeEtcd: true,
-    user,
-    timeoutMs: timeoutOf(options),
-    addresses: found.addresses,
-    tls: own ?? found.tls,
-  };
+  return { ...(await locateStore(options, io)), failFast: true, mayBeEtcd: true, user, timeoutMs: timeoutOf(options) };
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import { HOST } from '../../../shared/client/local-ports.ts';
-import { readTls } from '../../../shared/client/addresses.ts';
+import { findTlsFiles } from '../../../shared/client/locate.ts';
 import { listens } from '../../../shared/rpc/listens.ts';
 import { securedBy } from '../../../shared/client/tls.ts';
 import type { HttpHandler } from '../../../shared/rpc/http.ts';
@@ -14,7 +14,7 @@ import { realClock, within } from '../../../shared/process/clock.ts';
 import { VERSION } from '../../../shared/process/version.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
-import { findEndpoints } from '../../../shared/ops/endpoints.ts';
+import { locateCluster } from '../../../shared/ops/locate.ts';
 import { readRecording } from '../../../shared/ops/trace/recording.ts';
 import type { Api } from '../api/index.ts';
 import type { OverviewApi } from '../api/overview.ts';
@@ -36,7 +36,6 @@ import { proposalsRoutes } from './proposals.ts';
 import type { AnyRoute, Processes, Routes, Setting } from './route.ts';
 import { storeRoutes } from './store.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
-import { givenSecret, operate } from '../../../shared/ops/credential.ts';
 import { text } from '../../../shared/ops/language.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
@@ -149,18 +148,12 @@ async function sourceOf({
 }: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
   if (recording !== undefined)
     return { source: 'recording', name: text(recording), reach: () => Promise.reject(noCluster()) };
-  const tls = readTls(env);
-  if (tls === 'half')
-    throw new SynodError(
-      'INVALID_ARGUMENT',
-      'a certificate and its key belong together: give both --tls-cert and --tls-key, or neither',
-    );
+  const tls = findTlsFiles({}, env);
   // Files that cannot be used end the start, and not each request.
   securedBy(tls);
   const reach = memo(async () => {
-    const endpoints = await findEndpoints({}, { env, listens });
-    // It takes the secret of a local cluster, and certificates only from its settings: they decide whom it admits.
-    if (tls === undefined) operate(endpoints, givenSecret({}, env));
+    // The console uses the secret of a local cluster, but certificates only from its own settings: they decide whom it admits.
+    const { endpoints } = await locateCluster({}, { env, listens });
     return { endpoints, timeoutMs: 2_000, tls };
   }, 1_000);
   const { endpoints } = await reach().catch((thrown: unknown) => {

@@ -3,6 +3,7 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import { connect } from '../../../shared/client/index.ts';
 import { defaultAddresses, localStores } from '../../../shared/client/addresses.ts';
+import { locate } from '../../../shared/client/locate.ts';
 
 const ENDPOINTS = 'acceptor=a:1,proposer=p:1,proposers=p:2,learner=dns:l:3,store=s:4,store=s:5';
 
@@ -30,6 +31,18 @@ test('named endpoints come before a port base, and never lead to the local store
     learners: ['l:3'],
     stores: [],
   });
+});
+
+const ALL_VARIABLES = { SYNOD_ENDPOINT: 'e:1', SYNOD_ENDPOINTS: ENDPOINTS, SYNOD_PORT_BASE: '9000' };
+
+test.each([
+  [{}, ALL_VARIABLES, 'SYNOD_ENDPOINTS', 'SYNOD_ENDPOINT'],
+  [{}, { ...ALL_VARIABLES, SYNOD_ENDPOINT: '', SYNOD_ENDPOINTS: '' }, 'SYNOD_PORT_BASE', 'SYNOD_PORT_BASE'],
+  [{ portBase: '8000' }, ALL_VARIABLES, '--port-base', '--port-base'],
+  [{ portBase: '8000', endpoints: '' }, ALL_VARIABLES, '--endpoints', '--endpoints'],
+  [{ endpoint: '' }, ALL_VARIABLES, 'SYNOD_ENDPOINTS', '--endpoint'],
+])('with the flags %j and the variables %j, %s names the members and %s the store', (flags, env, members, store) => {
+  expect(locate(flags, env)).toMatchObject({ members: { name: members }, store: { name: store } });
 });
 
 test('synodctl takes a list with stores, too', () => {

@@ -8,7 +8,7 @@ const temporary = mkdtempSync(join(tmpdir(), 'synod-credential-'));
 jest.unstable_mockModule('node:os', () => ({ ...jest.requireActual<object>('node:os'), tmpdir: () => temporary }));
 const { secretFor } = await import('../../../shared/rpc/keyring.ts');
 const { announce, localClusters } = await import('../../../shared/client/local-clusters.ts');
-const { givenSecret, operate, operateStore } = await import('../../../shared/ops/credential.ts');
+const { findSecret, useClusterCredential, useStoreCredential } = await import('../../../shared/ops/credential.ts');
 const { findEndpoints } = await import('../../../shared/ops/endpoints.ts');
 
 const io = { env: {}, listens: () => Promise.resolve(true) };
@@ -48,25 +48,25 @@ test('the note of a process that has ended does not count, and the next cluster 
 
 test("the secret goes to the cluster's members, and not to others who listen among them", async () => {
   leaveNote(OWN);
-  operate(await findEndpoints({}, io), 'of another cluster');
+  useClusterCredential(await findEndpoints({}, io), 'of another cluster');
   expect([7_101, 7_102, 7_105, 7_106].map(at).map(secretFor)).toEqual(['own', undefined, 'own', undefined]);
-  await operateStore([at(2_379), at(2_380)], undefined);
+  await useStoreCredential([at(2_379), at(2_380)], undefined);
   expect([2_379, 2_380].map(at).map(secretFor)).toEqual(['own', undefined]);
 });
 
 test('a cluster with TLS gives its files to those who call it', async () => {
   const tls = { ca: 'ca.crt', cert: 'admin.crt', key: 'admin.key' };
   leaveNote({ ...OWN, secret: undefined, tls });
-  expect(operate(await findEndpoints({}, io), undefined)).toEqual(tls);
-  expect(await operateStore([at(2_379)], undefined)).toEqual(tls);
-  expect(operate(await findEndpoints({ portBase: '17000' }, io), undefined)).toBeUndefined();
+  expect(useClusterCredential(await findEndpoints({}, io), undefined)).toEqual(tls);
+  expect(await useStoreCredential([at(2_379)], undefined)).toEqual(tls);
+  expect(useClusterCredential(await findEndpoints({ portBase: '17000' }, io), undefined)).toBeUndefined();
 });
 
 test('a given secret goes to named addresses on loopback, and to the usual ports of a port base', async () => {
   writeFileSync(join(temporary, 'secret'), 'given\n');
-  const given = givenSecret({ data: temporary }, { SYNOD_SECRET: 'other' });
-  operate(await findEndpoints({ endpoints: `acceptor=${at(1)},acceptor=host.test:1` }, io), given);
+  const given = findSecret({ data: temporary }, { SYNOD_SECRET: 'other' });
+  useClusterCredential(await findEndpoints({ endpoints: `acceptor=${at(1)},acceptor=host.test:1` }, io), given);
   expect([at(1), 'host.test:1'].map(secretFor)).toEqual(['given', undefined]);
-  operate(await findEndpoints({ portBase: '17000' }, io), given);
+  useClusterCredential(await findEndpoints({ portBase: '17000' }, io), given);
   expect([17_103, 17_104, 17_302].map(at).map(secretFor)).toEqual(['given', undefined, 'given']);
 });

@@ -1,12 +1,13 @@
 /** The stores of the cluster, reached as synodctl reaches them. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
-import { storeUrlAt, readTls } from '../../../../shared/client/addresses.ts';
+import { storeUrlAt } from '../../../../shared/client/addresses.ts';
+import { findTlsFiles, parseStore } from '../../../../shared/client/locate.ts';
+import type { StoreAddresses } from '../../../../shared/client/locate.ts';
 import { listens } from '../../../../shared/rpc/listens.ts';
 import { StoreClient } from '../../../../shared/client/store/client.ts';
-import type { StorePlace } from '../../../../shared/client/store/client.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
-import { findStore, parseStore, parseUser } from '../../../../shared/ops/store/place.ts';
+import { findStore, parseUser } from '../../../../shared/ops/store/place.ts';
 import { askLearners, listedBy, placesOf } from '../../../../shared/ops/store/served.ts';
 import type { Learner, Listed } from '../../../../shared/ops/store/served.ts';
 import { UsageError } from '../../../../shared/ops/usage.ts';
@@ -56,16 +57,13 @@ export class Stores {
       return { client, user: isLoggedIn ? user.name : undefined, close: client.close.bind(client) };
     } catch (error) {
       client?.close();
-      if (!(error instanceof UsageError)) throw error;
-      const message = error.message.replace('give --endpoint HOST:PORT', 'add store=HOST:PORT to them');
-      throw new SynodError('FAILED_PRECONDITION', message);
+      throw error instanceof UsageError ? new SynodError('FAILED_PRECONDITION', error.message) : error;
     }
   }
 
-  async #find(name: string): Promise<Pick<StorePlace, 'addresses' | 'tls'>> {
+  async #find(name: string): Promise<StoreAddresses> {
     const { env } = this.#setting;
-    const files = readTls(env);
-    const tls = files === 'half' ? undefined : files;
+    const tls = findTlsFiles({}, env);
     if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens, storeUrlAt });
     const { stores, learners } = await this.#served();
     const entry = stores.find((each) => each.name === name);
