@@ -25,6 +25,6 @@ plugins:
       - protoJsonFormat=false
       - outputTypeRegistry=false
       - outputPartialMethods=true
-  - local: [node, deploy/local/gen-descriptors.mjs]
+  - local: [node, scripts/gen-descriptors.mjs]
     out: shared/wire/gen-store
     strategy: all

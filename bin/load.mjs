@@ -9,7 +9,7 @@ export async function load(file) {
 }
 
 async function build(file) {
-  const builder = new URL('../deploy/local/prepare.mjs', import.meta.url);
+  const builder = new URL('../scripts/prepare.mjs', import.meta.url);
   if (!existsSync(builder)) {
     process.stderr.write(
       `This copy of Synod has no dist/${file}, and nothing was started. The container image runs single roles only. ` +

@@ -1,9 +1,9 @@
 /**
  * Keeps the console open in a real browser, and prints what that costs.
  *
- *   node deploy/local/run.mjs test/console/watch.js --minutes 60                  "Proposals", on real processes under a light load
- *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --rate 1000       the same with so many proposals a second
- *   node deploy/local/run.mjs test/console/watch.js --kills 20                    how soon "Overview" reports a killed leader
+ *   node scripts/run.mjs test/console/watch.js --minutes 60                  "Proposals", on real processes under a light load
+ *   node scripts/run.mjs test/console/watch.js --minutes 1 --rate 1000       the same with so many proposals a second
+ *   node scripts/run.mjs test/console/watch.js --kills 20                    how soon "Overview" reports a killed leader
  *
  * It fails if the page has errors or stands still for a minute, or if the last minute takes more memory than minute 20: see GROWTH_MAX.
  *

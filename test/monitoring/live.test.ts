@@ -6,8 +6,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { startPrometheus } from '../../deploy/local/prometheus.ts';
-import type { RunningPrometheus } from '../../deploy/local/prometheus.ts';
+import { startPrometheus } from '../../scripts/prometheus.ts';
+import type { RunningPrometheus } from '../../scripts/prometheus.ts';
 import { catalogue, readScrape } from '../../deploy/monitoring/catalogue.ts';
 import { DASHBOARDS } from '../../deploy/monitoring/files.ts';
 import { readRules } from '../../deploy/monitoring/rules.ts';

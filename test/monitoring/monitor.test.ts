@@ -1,8 +1,8 @@
 /** What npm run monitor says of its settings, and where Prometheus is missing. */
 import { describe, expect, test } from '@jest/globals';
-import { findProgram } from '../../deploy/local/prometheus.ts';
-import { readOptions, startMonitor } from '../../deploy/local/monitor.ts';
-import type { MonitorOptions } from '../../deploy/local/monitor.ts';
+import { findProgram } from '../../scripts/prometheus.ts';
+import { readOptions, startMonitor } from '../../scripts/monitor.ts';
+import type { MonitorOptions } from '../../scripts/monitor.ts';
 
 /** Runs with another PATH. */
 async function withPath<T>(path: string, run: () => Promise<T> | T): Promise<T> {

@@ -1,6 +1,6 @@
 /** Prometheus and promtool, as they are installed here. */
 import { describe } from '@jest/globals';
-import { HOW_TO_GET, findProgram } from '../../deploy/local/prometheus.ts';
+import { HOW_TO_GET, findProgram } from '../../scripts/prometheus.ts';
 
 export const [program = '', promtool = ''] = [findProgram('prometheus'), findProgram('promtool')];
 

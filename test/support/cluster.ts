@@ -239,7 +239,7 @@ export function synodctl(portBase: number, args: readonly string[], input?: stri
 
 /** Builds what is missing or stale, as `npm test` does before all tests; the processes of these tests run what was built. */
 export async function built(): Promise<void> {
-  const script = "const { prepare } = await import('./deploy/local/prepare.mjs'); await prepare();";
+  const script = "const { prepare } = await import('./scripts/prepare.mjs'); await prepare();";
   const { code, out, err } = await runToEnd(['--input-type=module', '-e', script]);
   if (code !== 0) throw new Error(`the build failed:\n${out}${err}`);
 }

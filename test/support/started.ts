@@ -8,7 +8,7 @@ import type { PortClaim } from '../../services/local/layout.ts';
 import { ROOT, built, eventually, isAlive, scratch } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 
-export const SCRIPT = 'deploy/local/start.mjs';
+export const SCRIPT = 'scripts/start.mjs';
 const { path: folder, remove } = scratch();
 export { folder };
 export const data = join(folder, 'data');

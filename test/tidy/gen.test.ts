@@ -11,7 +11,7 @@ import { join } from 'node:path';
 const ROOT = join(import.meta.dirname, '../..');
 
 function check(root: string): { status: number | null; text: string } {
-  const run = spawnSync(process.execPath, [join(root, 'deploy/local/proto-check.mjs')], { encoding: 'utf8' });
+  const run = spawnSync(process.execPath, [join(root, 'scripts/proto-check.mjs')], { encoding: 'utf8' });
   return { status: run.status, text: run.stdout + run.stderr };
 }
 
@@ -23,8 +23,8 @@ function planted(file: string, from: string, to: string, use: (root: string) => 
       'buf.yaml',
       'buf.gen.yaml',
       'buf.gen.store.yaml',
-      'deploy/local/proto-check.mjs',
-      'deploy/local/gen-descriptors.mjs',
+      'scripts/proto-check.mjs',
+      'scripts/gen-descriptors.mjs',
     ];
     for (const part of ['proto', 'shared/wire/gen', 'shared/wire/gen-store', ...read])
       cpSync(join(ROOT, part), join(root, part), { recursive: true });

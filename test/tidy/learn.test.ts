@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { readOptions as startOptions } from '../../services/local/main.ts';
-import { readOptions as monitorOptions } from '../../deploy/local/monitor.ts';
+import { readOptions as monitorOptions } from '../../scripts/monitor.ts';
 import { run } from '../../services/cli/program.ts';
 import { PLANTED_IN_MODEL } from '../model/planted.ts';
 import { WORLDS } from '../model/worlds.ts';
@@ -205,7 +205,7 @@ function faultOfTest(args: Command): string | undefined {
 const LOCAL_HELP = [
   startOptions(['--help'], {}) as string,
   monitorOptions(['--help'], {}) as string,
-  textOf(ROOT, 'deploy/local/demo.ts'),
+  textOf(ROOT, 'scripts/demo.ts'),
 ].join('\n');
 
 /** The sources of a program, for its help. */

@@ -3,7 +3,7 @@
  * Method: the links of each page are compared with what `npm run links` would write now.
  */
 import { describe, expect, test } from '@jest/globals';
-import { PLACES, linesOf, withLinks, type Read } from '../../deploy/local/links.ts';
+import { PLACES, linesOf, withLinks, type Read } from '../../scripts/links.ts';
 import { ROOT, filesOf, textOf } from '../support/source.ts';
 
 const read: Read = (path) => textOf(ROOT, path);

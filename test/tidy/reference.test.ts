@@ -1,6 +1,6 @@
 /** Goal: docs/reference says what the code says. Method: the pages are made anew from their sources, and compared. */
 import { expect, test } from '@jest/globals';
-import { referencePages } from '../../deploy/local/reference/pages.ts';
+import { referencePages } from '../../scripts/reference/pages.ts';
 import { ROOT, filesOf, textOf } from '../support/source.ts';
 
 const pages = await referencePages(ROOT);

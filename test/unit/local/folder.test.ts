@@ -184,7 +184,7 @@ testWithProc('a build that has ended holds its lock no longer, although its pare
 
 // ── the lock of a build ──────────────────────────────────────────────────────────────────────────────────────────────────
 
-const PREPARE = new URL('../../../deploy/local/prepare.mjs', import.meta.url).href;
+const PREPARE = new URL('../../../scripts/prepare.mjs', import.meta.url).href;
 
 /** Whether a start waits for the owner that a lock names. */
 function isHeld(owner: string, ageMs = 0): boolean {
@@ -196,7 +196,7 @@ function isHeld(owner: string, ageMs = 0): boolean {
 }
 
 test('packages that lack the compiler are installed again, with those for development', () => {
-  const script = join(folder, 'deploy', 'local', 'prepare.mjs');
+  const script = join(folder, 'scripts', 'prepare.mjs');
   cpSync(fileURLToPath(PREPARE), script);
   mkdirSync(join(folder, 'node_modules'));
   for (const file of ['package-lock.json', 'node_modules/.package-lock.json']) writeFileSync(join(folder, file), '{}');

@@ -2,5 +2,5 @@
 import { prepare } from './prepare.mjs';
 
 await prepare();
-const { main } = await import('../../dist/deploy/local/demo.js');
+const { main } = await import('../dist/scripts/demo.js');
 await main(process.argv.slice(2));

@@ -146,7 +146,7 @@ let isEnding = false;
 
 async function main({ out, rehearse }) {
   await prepare();
-  const { makeFolder } = await import('../../dist/shared/process/files.js');
+  const { makeFolder } = await import('../dist/shared/process/files.js');
   const before = sources();
   const work = join(ROOT, 'results', `proof-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
   makeFolder(work, 0o777);

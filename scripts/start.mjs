@@ -2,5 +2,5 @@
 import { prepare } from './prepare.mjs';
 
 await prepare();
-const { main } = await import('../../dist/services/local/main.js');
+const { main } = await import('../dist/services/local/main.js');
 await main(process.argv.slice(2));

@@ -1,7 +1,7 @@
 // Checks the .proto files: their style, that the generated code is up to date, and that no change breaks a released version.
 //
-//   node deploy/local/proto-check.mjs            lint, format, generated code, breaking changes
-//   node deploy/local/proto-check.mjs --release  afterwards make the current files the new baseline
+//   node scripts/proto-check.mjs            lint, format, generated code, breaking changes
+//   node scripts/proto-check.mjs --release  afterwards make the current files the new baseline
 //
 // The baseline, proto/baseline.binpb, is the image of the files as of the last release. It is kept in the repository, because a
 // clone in CI may have neither the history nor a network to fetch it from.
@@ -10,7 +10,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-const root = join(import.meta.dirname, '../..');
+const root = join(import.meta.dirname, '..');
 const bin = join(root, 'node_modules/.bin');
 const baseline = join('proto', 'baseline.binpb');
 /** What is generated, and by which template. */

@@ -6,18 +6,18 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { messageOf } from '../../shared/base/errors.ts';
-import { ClientError } from '../../shared/client/index.ts';
-import { contextOf } from '../../services/cli/context.ts';
-import type { Context } from '../../services/cli/context.ts';
-import { demo } from '../../services/cli/commands/demo.ts';
-import { DEMOS } from '../../shared/ops/demo/demos.ts';
-import { errorLine, EXIT, exitCodeOf } from '../../services/cli/exit.ts';
-import { UsageError } from '../../shared/ops/usage.ts';
-import { processIo } from '../../services/cli/io.ts';
-import type { Io } from '../../services/cli/io.ts';
-import { startCluster } from '../../services/local/cluster.ts';
-import type { Cluster } from '../../services/local/cluster.ts';
+import { messageOf } from '../shared/base/errors.ts';
+import { ClientError } from '../shared/client/index.ts';
+import { contextOf } from '../services/cli/context.ts';
+import type { Context } from '../services/cli/context.ts';
+import { demo } from '../services/cli/commands/demo.ts';
+import { DEMOS } from '../shared/ops/demo/demos.ts';
+import { errorLine, EXIT, exitCodeOf } from '../services/cli/exit.ts';
+import { UsageError } from '../shared/ops/usage.ts';
+import { processIo } from '../services/cli/io.ts';
+import type { Io } from '../services/cli/io.ts';
+import { startCluster } from '../services/local/cluster.ts';
+import type { Cluster } from '../services/local/cluster.ts';
 
 const HELP = `npm run demo -- NAME [flags]: Paxos shown on a real cluster, and told from what its members do
 

@@ -16,7 +16,7 @@ const folder = process.argv[2] ?? join(ROOT, 'docs', 'learn', 'pictures');
 for (const name of ['basic', 'multi', 'partition', 'learner', 'fast']) {
   const file = join(folder, `${name}.svg`);
   for (let tries = 1; ; tries++) {
-    const code = await play([join(ROOT, 'deploy', 'local', 'demo.mjs'), name, '--svg', file, '--alone', '--fast']);
+    const code = await play([join(ROOT, 'scripts', 'demo.mjs'), name, '--svg', file, '--alone', '--fast']);
     if (code !== 0) fail(`${file} is not fit to be committed: the demonstration ended with ${code}`);
     const rows = readFileSync(file, 'utf8').split('<g ').length - 1;
     if (rows >= ROWS.min && rows <= ROWS.max) break;

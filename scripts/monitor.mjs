@@ -2,5 +2,5 @@
 import { ROOT, prepare } from './prepare.mjs';
 
 await prepare();
-const { main } = await import('../../dist/deploy/local/monitor.js');
+const { main } = await import('../dist/scripts/monitor.js');
 await main(process.argv.slice(2), ROOT);

@@ -1,7 +1,7 @@
 /** The commands of synodctl, from commander's definitions. */
 import type { Command, Option } from 'commander';
-import { processIo } from '../../../services/cli/io.ts';
-import { programOf } from '../../../services/cli/program.ts';
+import { processIo } from '../../services/cli/io.ts';
+import { programOf } from '../../services/cli/program.ts';
 import { code, page, table } from './markdown.ts';
 
 /** Commands that do something, with the words that lead to them. A mere group, such as `kv`, has no flags of its own. */

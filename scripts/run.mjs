@@ -1,4 +1,4 @@
-/** `node deploy/local/run.mjs test/bench/main.js …`: installs and builds what is missing, then runs a built file. */
+/** `node scripts/run.mjs test/bench/main.js …`: installs and builds what is missing, then runs a built file. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT, become, prepare } from './prepare.mjs';

@@ -1,6 +1,6 @@
 /** All metrics, from the help texts of the registries. */
-import { ROLES, catalogue } from '../../monitoring/catalogue.ts';
-import type { Metric } from '../../monitoring/catalogue.ts';
+import { ROLES, catalogue } from '../../deploy/monitoring/catalogue.ts';
+import type { Metric } from '../../deploy/monitoring/catalogue.ts';
 import { code, grouped, page, table } from './markdown.ts';
 
 const HEAD =

@@ -1,7 +1,7 @@
 /** Who may call what, from the lists that the guard of every server reads. */
-import { RIGHTS } from '../../../shared/wire/rights.ts';
-import type { Rights } from '../../../shared/wire/rights.ts';
-import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
+import { RIGHTS } from '../../shared/wire/rights.ts';
+import type { Rights } from '../../shared/wire/rights.ts';
+import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
 import { code, grouped, page, table } from './markdown.ts';
 
 /** A row for each service and kind of callers. */

@@ -1,13 +1,13 @@
 /** The settings of all programs, from the schemas that read them. */
 import type { z } from 'zod';
-import { acceptorSettings } from '../../../services/acceptor/config.ts';
-import { backupSettings } from '../../../services/backup/config.ts';
-import { consoleSettings } from '../../../services/console/config.ts';
-import { learnerSettings } from '../../../services/learner/config.ts';
-import { nodeSettings } from '../../../services/node/config.ts';
-import { proposerSettings } from '../../../services/proposer/config.ts';
-import { scalerSettings } from '../../../services/scaler/config.ts';
-import type { Meta } from '../../../shared/process/config/values.ts';
+import { acceptorSettings } from '../../services/acceptor/config.ts';
+import { backupSettings } from '../../services/backup/config.ts';
+import { consoleSettings } from '../../services/console/config.ts';
+import { learnerSettings } from '../../services/learner/config.ts';
+import { nodeSettings } from '../../services/node/config.ts';
+import { proposerSettings } from '../../services/proposer/config.ts';
+import { scalerSettings } from '../../services/scaler/config.ts';
+import type { Meta } from '../../shared/process/config/values.ts';
 import { code, page, table } from './markdown.ts';
 
 const HEAD = [

@@ -70,7 +70,7 @@ export type Read = (path: string) => string;
 /** The first and the last line of a place, counted from 1. Throws if the source no longer has it, or has it twice. */
 export function linesOf([file, first, last]: Place, read: Read): [number, number] {
   const lines = read(file).split('\n');
-  const mend = 'mend PLACES in deploy/local/links.ts';
+  const mend = 'mend PLACES in scripts/links.ts';
   const [line, ...others] = lines.filter((each) => each.includes(first));
   if (line === undefined || others.length > 0)
     throw new Error(`${file} does not have exactly one line with "${first}"; ${mend}`);
@@ -90,7 +90,7 @@ export function withLinks(page: string, read: Read): string {
   const labels = new Set([...text.replace(CODE, '').matchAll(LABEL)].map(([, rule, label]) => rule ?? label ?? ''));
   const definitions = [...labels].map((label) => {
     const place = PLACES[label];
-    if (place === undefined) throw new Error(`the label ${label} is not among the PLACES of deploy/local/links.ts`);
+    if (place === undefined) throw new Error(`the label ${label} is not among the PLACES of scripts/links.ts`);
     const [first, last] = linesOf(place, read);
     return `[${label}]: ../../../${place[0]}#L${first}-L${last}\n`;
   });

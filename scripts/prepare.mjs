@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
+export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const at = (...parts) => join(ROOT, ...parts);
 
 const NODE_MIN = 26;
@@ -23,7 +23,7 @@ const SOURCES = [
     'docs/learn/code',
     'docs/examples/bank',
     'deploy/helm',
-    'deploy/local',
+    'scripts',
     'deploy/monitoring',
     'proto',
   ],

@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { makeFolder } from '../../shared/process/files.ts';
+import { SynodError, messageOf } from '../shared/base/errors.ts';
+import { makeFolder } from '../shared/process/files.ts';
 
 /** How to get what is not installed, for people. */
 export const HOW_TO_GET =
