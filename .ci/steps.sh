@@ -141,7 +141,7 @@ install_packages() {
 install_all() {
   step 'system packages' 900 bash -c system_packages
   step 'npm ci' 900 bash -c install_packages
-  step 'build' 600 node --input-type=module -e "await (await import('./scripts/prepare.mjs')).prepare()"
+  step 'build' 600 node scripts/package.mjs
   [ "$failed" = 0 ] || { finish; exit 1; }
 }
 

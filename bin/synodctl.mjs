@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** Starts the built `synodctl`. */
-import { load } from './load.mjs';
+import { load, refresh } from './load.mjs';
 
+await refresh();
 await load('services/cli/main.js');

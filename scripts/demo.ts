@@ -42,7 +42,7 @@ Exit codes: 0 done; 1 refused, or what is told is contradicted by what happened;
 /** A busy machine is slow, not wrong. */
 const READY_MS_MAX = 300_000;
 
-export async function main(argv: readonly string[]): Promise<void> {
+async function main(argv: readonly string[]): Promise<void> {
   const abort = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.on(signal, () => {
@@ -142,3 +142,5 @@ function parse<T>(read: () => T): T {
     throw new UsageError(`${messageOf(error)}; see npm run demo -- --help`);
   }
 }
+
+await main(process.argv.slice(2));

@@ -53,7 +53,7 @@ const RULES = 'deploy/monitoring/prometheus/rules/*.yaml';
 export type MonitorOptions = z.output<typeof flags>;
 
 /** Prints, runs until it is told to stop, and exits. `root` is the folder of this repository. */
-export async function main(argv: readonly string[], root: string): Promise<void> {
+async function main(argv: readonly string[], root: string): Promise<void> {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
   const asked = stopRequest(new AbortController());
   let options: MonitorOptions | string;
@@ -193,3 +193,5 @@ export function readOptions(
 ): MonitorOptions | string {
   return readFlags('npm run monitor --', flags, argv, env);
 }
+
+if (import.meta.main) await main(process.argv.slice(2), join(import.meta.dirname, '..'));

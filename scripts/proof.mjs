@@ -8,7 +8,8 @@ import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { constants, setPriority } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ROOT, prepare } from './prepare.mjs';
+import { makeFolder } from '../shared/process/files.ts';
+import { ROOT } from './prepare.mjs';
 
 const HELP = `usage: npm run proof -- [--out FILE] [--rehearse]
 
@@ -27,7 +28,7 @@ const END_MS_MAX = 120_000;
 /** What the parts print after their totals. */
 const AFTERWORD = /^(The result is in |about a minute on this machine: )/;
 
-const CHAOS = 'dist/test/chaos/main.js';
+const CHAOS = 'test/chaos/main.ts';
 
 const say = (line) => process.stdout.write(`${line}\n`);
 
@@ -36,14 +37,14 @@ const say = (line) => process.stdout.write(`${line}\n`);
  * what they leave.
  */
 function partsOf(rehearse, work) {
-  const sim = 'dist/test/sim/main.js';
+  const sim = 'test/sim/main.ts';
   const chaos = [CHAOS, '--seed', '8', '--out', join(work, 'chaos.json')];
   const one = ['--workers', '1'];
   if (rehearse)
     return [
       [{ name: 'chaos on real processes, 5 seconds', args: [...chaos, '--seconds', '5', '--only', 'kill'] }],
       [
-        { name: 'every state of one small world', args: ['dist/test/model/main.js', '--world', 'basic'] },
+        { name: 'every state of one small world', args: ['test/model/main.ts', '--world', 'basic'] },
         { name: '20 seeds', args: [sim, '--seeds', '20', ...one] },
         { name: 'one planted fault', args: [sim, '--planted', '--fault', 'a vote below the promise', ...one] },
       ],
@@ -54,7 +55,7 @@ function partsOf(rehearse, work) {
       // First, because a new bug shows here soonest.
       { name: '10,000 seeds', args: [sim, '--seeds', '10000'] },
       { name: 'every planted fault', args: [sim, '--planted'] },
-      { name: 'every state of the small worlds', args: ['dist/test/model/main.js'] },
+      { name: 'every state of the small worlds', args: ['test/model/main.ts'] },
     ],
   ];
 }
@@ -145,8 +146,6 @@ function killGroup({ pid }) {
 let isEnding = false;
 
 async function main({ out, rehearse }) {
-  await prepare();
-  const { makeFolder } = await import('../dist/shared/process/files.js');
   const before = sources();
   const work = join(ROOT, 'results', `proof-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
   makeFolder(work, 0o777);

@@ -17,15 +17,14 @@ FROM ${NODE_IMAGE} AS build
 WORKDIR /synod
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
-COPY tsconfig.json tsconfig.build.json buf.yaml ./
+COPY tsconfig.json buf.yaml ./
+COPY scripts scripts
 COPY proto proto
 COPY shared shared
 COPY services services
 RUN npm run build
-# What gRPC reflection answers from.
-RUN npx --no-install buf build --output dist/synod.binpb
 # A local cluster is not for containers: `synod start` says so.
-RUN find dist -name '*.map' -delete && find dist -name '*.d.ts' -delete && rm -f dist/.tsbuildinfo && rm -r dist/services/local
+RUN find dist -name '*.map' -delete && find dist -name '*.d.ts' -delete && rm -r dist/services/local
 
 # The root file system: Node without npm, yarn and headers, and what of Synod runs. All of it belongs to root, and no program lends
 # anybody its rights.

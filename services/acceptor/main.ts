@@ -1,4 +1,4 @@
-/** The acceptor as a program: `node dist/services/acceptor/main.js --help`. */
+/** The acceptor as a program: `synod acceptor --help`. */
 import { runRole } from '../../shared/host/main.ts';
 import { acceptorProgram } from './grpc/program.ts';
 

@@ -1,6 +1,6 @@
 /** The console as a program: `synod console --help`. */
 import { spawn } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../shared/process/package-files.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import { Lifecycle } from '../../shared/process/lifecycle.ts';
 import { configure, runMain } from '../../shared/host/main.ts';
@@ -12,7 +12,7 @@ import { supervisorOf } from './supervisor.ts';
 
 const SUMMARY = 'serves a web page that shows what a cluster decides, and why.';
 /** Written by the build, beside this file. */
-const PAGE = fileURLToPath(new URL('static', import.meta.url));
+const PAGE = packageFile('dist/services/console/static');
 
 runMain(async () => {
   const configured = configure(consoleSettings, 'synod console', SUMMARY);

@@ -1,4 +1,4 @@
-/** The learner as a program: `node dist/services/learner/main.js --help`. */
+/** The learner as a program: `synod learner --help`. */
 import { runRole } from '../../shared/host/main.ts';
 import { learnerProgram } from './grpc/program.ts';
 

@@ -1,7 +1,7 @@
 /** The console of `npm start`. It is a process of its own, and the cluster goes on whatever happens to it. */
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { programFile } from '../../shared/process/package-files.ts';
 import type { FromConsole, FromSupervisor, Hurt, Order } from '../console/supervisor.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
@@ -32,8 +32,7 @@ interface Options {
   readonly main?: string;
 }
 
-/** Compiled, this file is dist/services/local/console.js. */
-const MAIN = fileURLToPath(new URL('../console/main.js', import.meta.url));
+const MAIN = programFile('console');
 const STORE_LOGIN = ['SYNOD_USER', 'SYNOD_PASSWORD'];
 
 export class LocalConsole {

@@ -2,8 +2,8 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import * as z from 'zod';
+import { packageFile } from '../../shared/process/package-files.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';
@@ -242,7 +242,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     '',
     `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
     '',
-    `  export PATH=${shellText(fileURLToPath(new URL('../../../bin', import.meta.url)))}:"$PATH"`,
+    `  export PATH=${shellText(packageFile('bin'))}:"$PATH"`,
     ...(consoleUrl === undefined ? [] : [`  Open the console, and watch the cluster decide: ${consoleUrl}`, '']),
     ...(tls ? exportLine(cluster.tls) : withoutTlsLines(data)),
     ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),

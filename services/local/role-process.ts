@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { fileURLToPath } from 'node:url';
+import { programFile } from '../../shared/process/package-files.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { startChild } from './child.ts';
@@ -56,8 +56,7 @@ const RAN_WELL_MS = 2 * RESTART_MS_MAX;
 
 const BUILT: RoleCommand = (role) => ({
   command: process.execPath,
-  // Compiled, this file is dist/services/local/role-process.js.
-  arguments: [fileURLToPath(new URL(`../../services/${role}/main.js`, import.meta.url))],
+  arguments: [programFile(role)],
 });
 
 export class RoleProcess implements Launched {

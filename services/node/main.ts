@@ -1,4 +1,4 @@
-/** The members of one machine as one program: `node dist/services/node/main.js --help`. */
+/** The members of one machine as one program: `synod node --help`. */
 import { configure, runRoles } from '../../shared/host/main.ts';
 import { defaultMemoryBytes } from '../../shared/process/heap.ts';
 import { nodeSettings } from './config.ts';

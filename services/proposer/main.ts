@@ -1,4 +1,4 @@
-/** The proposer as a program: `node dist/services/proposer/main.js --help`. */
+/** The proposer as a program: `synod proposer --help`. */
 import { runRole } from '../../shared/host/main.ts';
 import { proposerProgram } from './grpc/program.ts';
 

@@ -4,8 +4,8 @@ export type RoleName = (typeof ROLES)[number];
 
 // A bundle in CommonJS has none.
 const { url = '' } = import.meta as Partial<ImportMeta>;
-/** This file as it is compiled, or within the bundle of a role or of synodctl. */
-const OWN_FILE = /\/local-ports\.|\/dist\/services\/(?:acceptor|proposer|learner|cli)\//;
+/** Matches this file as source, and the bundles that Synod's own build makes. */
+const OWN_FILE = /\/local-ports\.|\/dist\/(?:services|shared)\/(?:acceptor|proposer|learner|node|parts)\//;
 /** This is the package in somebody's project or bundle, which has none of the repository's scripts. */
 export const IS_INSTALLED = url.includes('/node_modules/') || !OWN_FILE.test(url);
 /** The command that starts a local cluster, and the same where flags follow. */

@@ -1,6 +1,6 @@
 /** How every role's program starts: its `grpc/program.ts` names the settings and the role, and the rest is here. */
-import { fileURLToPath } from 'node:url';
 import type { z } from 'zod';
+import { packageFile } from '../process/package-files.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
 import { isDenied } from '../base/disk.ts';
 import type { Log } from '../base/log.ts';
@@ -92,14 +92,13 @@ export function configure<S extends z.ZodObject>(schema: S, name: string, summar
   }
 }
 
-/** The descriptors of the protocol. Written by the build, beside the compiled code. */
-const DESCRIPTORS = new URL('../../synod.binpb', import.meta.url);
-
 /** What a role's ports need to serve gRPC reflection, where its configuration asks for that. */
 export function reflection(config: Pick<ConfiguredRole['config'], 'reflection' | 'listen'>): {
   readonly reflectionFile?: string;
 } {
-  return (config.reflection ?? isLoopback(config.listen.host)) ? { reflectionFile: fileURLToPath(DESCRIPTORS) } : {};
+  return (config.reflection ?? isLoopback(config.listen.host))
+    ? { reflectionFile: packageFile('dist/synod.binpb') }
+    : {};
 }
 
 /** What a later start may not meet again. */

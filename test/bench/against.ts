@@ -33,7 +33,7 @@ export async function measureAgainst(
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<Compared[]> {
-  const file = join(resolve(other), 'dist', 'services', 'local', 'cluster.js');
+  const file = join(resolve(other), 'dist/services/local/cluster.js');
   if (!existsSync(file)) throw new Error(`${other} has no build: run npm start there first`);
   const { startCluster: start } = (await import(pathToFileURL(file).href)) as { startCluster: Start };
   return measureBoth([startCluster, start], folder, options, signal, say);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../shared/process/package-files.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { pointsOf, readCatalog } from '../../shared/backup/catalog.ts';
 import { openTarget } from '../../shared/backup/target.ts';
@@ -21,8 +21,7 @@ import type { Started } from './sides.ts';
 
 type Say = (line: string) => void;
 
-// Compiled, this file is dist/test/bench/backup.js.
-const SYNOD = fileURLToPath(new URL('../../../bin/synod.mjs', import.meta.url));
+const SYNOD = packageFile('bin/synod.mjs');
 const IN_FLIGHT = 100;
 const VALUE_BYTES = 4_000;
 const PUTS_AT_ONCE = 100;

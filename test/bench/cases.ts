@@ -112,7 +112,7 @@ export async function runCase(each: Case, number: number, target: Target, option
 }
 
 async function runEcho(each: Case, options: BenchOptions): Promise<{ echo: Figures; echoCpuSeconds: number }> {
-  const child = fork(fileURLToPath(new URL('./echo.js', import.meta.url)));
+  const child = fork(fileURLToPath(new URL('./echo.ts', import.meta.url)));
   try {
     const port = await new Promise<number>((resolve, reject) => {
       child.once('message', (message: { port: number }) => {

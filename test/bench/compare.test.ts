@@ -12,7 +12,7 @@ import { describeWith } from '../support/examples.ts';
 // Go may fetch and build etcd first.
 jest.setTimeout(900_000);
 
-const MAIN = join(ROOT, 'dist', 'test', 'bench', 'main.js');
+const MAIN = join(ROOT, 'test/bench/main.ts');
 const COMPARE = [MAIN, 'compare'];
 const SHORT = ['--keys', '2000', '--pairs', '1', '--seconds', '0.1', '--warm-up', '0', '--first-warm-up', '0.1'];
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { programFile } from '../../shared/process/package-files.ts';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster, ClusterOptions, RoleCommand } from '../../services/local/cluster.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
@@ -191,13 +191,9 @@ async function measure(
 /** Roles that write a CPU profile when they end. */
 function profiled(folder: string): RoleCommand {
   say(`Profiles go to ${folder}`);
-  // Compiled, this file is dist/test/bench/main.js.
   return (role) => ({
     command: process.execPath,
-    arguments: [
-      ...['--cpu-prof', '--cpu-prof-dir', join(folder, role)],
-      fileURLToPath(new URL(`../../services/${role}/main.js`, import.meta.url)),
-    ],
+    arguments: [...['--cpu-prof', '--cpu-prof-dir', join(folder, role)], programFile(role)],
   });
 }
 

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { programFile } from '../../shared/process/package-files.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { Held } from '../../services/local/launcher.ts';
@@ -20,8 +20,7 @@ export type Members = Pick<Cluster, 'members' | 'addresses' | 'tls' | 'pid' | 'k
 
 const CLUSTER = 'bench';
 const READY_MS_MAX = 300_000;
-// Compiled, this file is dist/test/bench/nodes.js.
-const MAIN = fileURLToPath(new URL('../../services/node/main.js', import.meta.url));
+const MAIN = programFile('node');
 
 /** In an empty folder. Resolves when they are ready; if it throws, nothing runs. */
 export async function startNodes(data: string, hasTls: boolean, quota: string, signal: AbortSignal): Promise<Members> {

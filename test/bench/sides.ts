@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../shared/process/package-files.ts';
 import { certify, filesFor } from '../../services/local/certificates.ts';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
@@ -90,8 +90,7 @@ function build(builder: typeof buildServer, what: string, otherwise: string, say
   const { missing } = etcdTools();
   if (missing !== undefined)
     throw new SynodError('FAILED_PRECONDITION', `${what} cannot be built without Go. Install ${missing}${otherwise}.`);
-  // Compiled, this file is dist/test/bench/sides.js.
-  const root = fileURLToPath(new URL('../../../', import.meta.url));
+  const root = packageFile('.');
   const cache = join(root, 'node_modules', '.cache', 'synod');
   mkdirSync(cache, { recursive: true });
   say(`Building ${what} unless it is up to date; the first time takes minutes …`);

@@ -87,7 +87,7 @@ async function measureCase(
 async function follow(target: Target): Promise<() => Promise<Followed>> {
   const { cluster } = target;
   const addresses = (['acceptor', 'proposer', 'learner'] as const).flatMap((role) => cluster.addresses(role));
-  const child = fork(fileURLToPath(new URL('./follower.js', import.meta.url)), addresses);
+  const child = fork(fileURLToPath(new URL('./follower.ts', import.meta.url)), addresses);
   const said = (kind: Followed['kind']): Promise<Followed> =>
     new Promise((resolve, reject) => {
       child.on('message', (message: Followed) => {

@@ -77,7 +77,7 @@ class Worker {
   constructor(worker: number, options: LoadOptions) {
     const { kind, log, valueBytes, clientsEach, total, processes, tls } = options;
     const lanes = Math.floor(options.lanes / processes) + (worker < options.lanes % processes ? 1 : 0);
-    this.#child = fork(fileURLToPath(new URL('./worker.js', import.meta.url)), { serialization: 'advanced' });
+    this.#child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), { serialization: 'advanced' });
     let onStarted: () => void = () => undefined;
     this.started = new Promise((resolve) => (onStarted = resolve));
     this.done = new Promise((resolve, reject) => {

@@ -18,7 +18,7 @@ import type { Copy } from './verify.ts';
 
 jest.setTimeout(300_000);
 
-const COMMAND = join(ROOT, 'dist', 'test', 'chaos', 'main.js');
+const COMMAND = join(ROOT, 'test/chaos/main.ts');
 /** Disks are left alone: what they need is not on every machine. */
 const FLAGS = ['--seconds', '12', '--seed', '7', '--acceptors', '3', '--proposers', '2', '--learners', '2'];
 

@@ -1,6 +1,6 @@
 /** Stands in for the console of `npm start`. It serves `Processes` without any view: `/kill/acceptor/1` answers with who is hurt. */
 import { createServer } from 'node:http';
-import { supervisorOf } from '../../dist/services/console/supervisor.js';
+import { supervisorOf } from '../../services/console/supervisor.ts';
 
 const { processes, announce } = supervisorOf(process);
 const server = createServer(async ({ url }, response) => {

@@ -1,9 +1,9 @@
 /**
  * Keeps the console open in a real browser, and prints what that costs.
  *
- *   node scripts/run.mjs test/console/watch.js --minutes 60                  "Proposals", on real processes under a light load
- *   node scripts/run.mjs test/console/watch.js --minutes 1 --rate 1000       the same with so many proposals a second
- *   node scripts/run.mjs test/console/watch.js --kills 20                    how soon "Overview" reports a killed leader
+ *   node scripts/run.mjs test/console/watch.ts --minutes 60                  "Proposals", on real processes under a light load
+ *   node scripts/run.mjs test/console/watch.ts --minutes 1 --rate 1000       the same with so many proposals a second
+ *   node scripts/run.mjs test/console/watch.ts --kills 20                    how soon "Overview" reports a killed leader
  *
  * It fails if the page has errors or stands still for a minute, or if the last minute takes more memory than minute 20: see GROWTH_MAX.
  *
@@ -11,11 +11,11 @@
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Page } from 'playwright-core';
+import { packageFile } from '../../shared/process/package-files.ts';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
 import { connect } from '../../shared/client/index.ts';
@@ -81,7 +81,7 @@ try {
   undo.push(() => client.close());
   await client.propose(LOG, 'the first');
   const load = loadOf(cluster, client, rate ?? LIGHT);
-  const page = fileURLToPath(new URL('../../services/console/static', import.meta.url));
+  const page = packageFile('dist/services/console/static');
   const served = await testConsole({ SYNOD_ENDPOINTS: load.endpoints }, { page });
   undo.push(() => served.close());
   const browser = await launchBrowser();

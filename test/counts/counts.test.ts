@@ -1,5 +1,5 @@
 /**
- * Goal: no change makes puts, gets, lists or renewals dearer unnoticed. Method: the built roles, with their gRPC, in one process in virtual time; what they
+ * Goal: no change makes puts, gets, lists or renewals dearer unnoticed. Method: the roles, with their gRPC, in one process in virtual time; what they
  * send, sync and compute is counted, never timed, and compared with budget.txt.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ const RENEW = 'If this is meant, renew the budget and review its difference: UPD
 const [LONE_PUTS, PUTS, LONE_GETS, GETS] = ['50 lone puts', '1,000 puts at once', '50 lone gets', '1,000 gets at once'];
 
 async function count(acceptors: number, learners: number, ...more: string[]): Promise<Scenes> {
-  const program = ['--no-opt', '--no-maglev', '--min-semi-space-size=32', 'dist/test/counts/main.js'];
+  const program = ['--no-opt', '--no-maglev', '--min-semi-space-size=32', 'test/counts/main.ts'];
   const { code, out, err } = await runToEnd([...program, String(acceptors), String(learners), ...more]);
   if (code !== 0) throw new Error(`counting failed: ${err}`);
   return JSON.parse(out) as Scenes;
@@ -47,7 +47,7 @@ describe('the budget', () => {
     expect(grown(planted, LONE_PUTS)).toEqual(['work: acceptor', 'work: proposer', 'work: learner']);
     for (const scene of [PUTS, LONE_GETS, GETS]) expect(grown(planted, scene)).toContain('work: learner');
     const texts = differences(budgetOf(usual), planted).map(({ text }) => text);
-    expect(texts.join('\n')).toContain('shared/kv/checks.js checkRange');
+    expect(texts.join('\n')).toContain('shared/kv/checks.ts checkRange');
   });
 
   test('control: is exceeded by the messages and syncs of five acceptors', () => {

@@ -11,11 +11,11 @@ const ROUNDS = 100;
 
 export const load: LoadHookSync = (url, context, next) => {
   const loaded = next(url, context);
-  if (loaded.format !== 'module') return loaded;
+  if (loaded.format !== 'module-typescript') return loaded;
   let source = Buffer.from(loaded.source as Uint8Array).toString();
   const functions = Object.entries(PLANTED).find(([declaration]) => source.includes(declaration))?.[1] ?? [];
   for (const name of functions) {
-    const head = new RegExp(`^(export function| +) ${name}\\(.*\\) \\{$`, 'm');
+    const head = new RegExp(`^(export function| +) ${name}\\(.*\\).* \\{$`, 'm');
     if (!head.test(source)) throw new Error(`${url} has no function ${name}: name another in test/counts/planted.ts`);
     source = source.replace(head, `$& for (let i = 0; i < ${ROUNDS}; i++) { Math.abs(i); }`);
   }

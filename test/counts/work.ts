@@ -15,7 +15,7 @@ export type Part = keyof typeof PARTS;
 
 export interface Work {
   readonly total: number;
-  /** The functions with the most, each as `1234 shared/kv/writer.js put`. */
+  /** The functions with the most, each as `1234 shared/kv/writer.ts put`. */
   readonly most: readonly string[];
 }
 

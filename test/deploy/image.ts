@@ -21,7 +21,7 @@ export interface Image {
 }
 
 /** Commands that are run as they stand. Others change what the base image brings, which is not here. */
-const RUN_HERE = /^(npm run build|npx --no-install buf build|find dist|chmod -R)/;
+const RUN_HERE = /^(npm run build|find dist|chmod -R)/;
 
 /** Makes the image in a folder. Throws where a step fails. */
 export function assembleImage(folder: string): Image {

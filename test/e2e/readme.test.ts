@@ -88,7 +88,7 @@ async function run(command: string): Promise<{ readonly code: number | null; rea
 /** A start that was not ready in time, on a machine that is too busy, is made again: it goes on with the same data. */
 async function start(): Promise<void> {
   for (let tries = 1; ; tries++) {
-    const cluster = shell(`node ${join(ROOT, 'scripts/start.mjs')}`);
+    const cluster = shell(`node ${join(ROOT, 'bin/synod.mjs')} start`);
     clusters.push(cluster);
     const isReady = (): boolean => cluster.out().includes('Synod is ready');
     await eventually('the start is ready or has failed', () => isReady() || cluster.child.exitCode !== null, MS_MAX);

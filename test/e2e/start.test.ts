@@ -97,7 +97,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
     await once(taken.listen({ host: '127.0.0.1', port }), 'listening');
     try {
       const fresh = join(folder, 'never-made');
-      const ended = await runToEnd([SCRIPT, '--data', fresh, '--port-base', String(portBase)]);
+      const ended = await runToEnd([...SCRIPT, '--data', fresh, '--port-base', String(portBase)]);
       expectRefused(ended, new RegExp(`The port of 127\\.0\\.0\\.1:${port}, for proposer 2, is in use`));
       expect(existsSync(fresh)).toBe(false);
     } finally {
@@ -109,7 +109,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
     const foreign = join(folder, 'foreign');
     mkdirSync(foreign);
     writeFileSync(join(foreign, 'letter.txt'), 'dear');
-    const ended = await runToEnd([SCRIPT, '--data', foreign, '--port-base', String(portBase)]);
+    const ended = await runToEnd([...SCRIPT, '--data', foreign, '--port-base', String(portBase)]);
     expectRefused(
       ended,
       /foreign holds other things \(letter\.txt\) and no cluster; choose an empty or new one with --data\./,
@@ -118,7 +118,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
   });
 
   test('a folder that cannot be made', async () => {
-    const ended = await runToEnd([SCRIPT, '--data', '/proc/synod', '--port-base', String(portBase)]);
+    const ended = await runToEnd([...SCRIPT, '--data', '/proc/synod', '--port-base', String(portBase)]);
     expectRefused(ended, /The folder \/proc\/synod \(--data\) cannot be used: /);
   });
 
@@ -128,7 +128,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
   });
 
   test('a wrong flag, with every fault and the limits', async () => {
-    const { code, err } = await runToEnd([SCRIPT, '--acceptors', '8', '--port-base', '80', '--lerners', '2']);
+    const { code, err } = await runToEnd([...SCRIPT, '--acceptors', '8', '--port-base', '80', '--lerners', '2']);
     expect(code).toBe(1);
     expect(err).toMatch(/--acceptors must be a whole number from 3 to 7, not "8"/);
     expect(err).toMatch(/--port-base must be a whole number from 1024 to 63900, not "80"/);

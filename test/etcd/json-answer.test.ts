@@ -59,8 +59,8 @@ test('an answer with 200,000 keys becomes JSON in a heap of 32 MiB', async () =>
   const run = (write: string): ReturnType<typeof runToEnd> =>
     runToEnd([
       ...['--max-old-space-size=32', '--input-type=module', '--eval'],
-      `import { METHODS } from './dist/services/learner/etcd/grpc/json-methods.js';
-       import { RangeResponse } from './dist/shared/wire/gen-store/etcd/rpc.js';
+      `import { METHODS } from './services/learner/etcd/grpc/json-methods.ts';
+       import { RangeResponse } from './shared/wire/gen-store/etcd/rpc.ts';
        const kv = { key: Buffer.from('key'), value: Buffer.from('value'), version: 1n };
        const one = RangeResponse.encode(RangeResponse.fromPartial({ kvs: [kv] })).finish();
        const bytes = Buffer.alloc(200_000 * one.length, one);

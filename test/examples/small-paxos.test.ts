@@ -46,7 +46,7 @@ const passed = (script: string): unknown => ({ status: 0, stdout: textOf(`script
 describe('the small programs in TypeScript', () => {
   test('tell their stories, and Basic Paxos passes the trials', async () => {
     await built();
-    const main = 'dist/docs/learn/code/typescript/main.js';
+    const main = 'docs/learn/code/typescript/main.ts';
     expect(run(process.execPath, main)).toEqual(passed('basic'));
     expect(run(process.execPath, main, 'multi')).toEqual(passed('multi'));
     expect(run(process.execPath, main, 'fast')).toEqual(passed('fast'));

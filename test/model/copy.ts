@@ -2,10 +2,10 @@
  * Makes the copy of the source that the checker runs: the shipped files, transpiled, in which a private field `#x` is the plain
  * field `$x`, so that states can be read and compared; and, for a negative control, with one planted edit.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import ts from 'typescript';
-import { plant, ROOT, sourcesFrom, type Fault, type Sources } from '../sim/sources.ts';
+import { plant, ROOT, sourcesFrom, writeCopy, type Fault, type Sources } from '../sim/sources.ts';
 
 /** What runs in a copy. */
 export const modelSources = (): Sources => sourcesFrom('test/model/run.ts');
@@ -16,11 +16,7 @@ export function makeCopy(fault?: Fault): { readonly folder: string; readonly rem
   const planted = new Map([...sources, ...(fault === undefined ? [] : plant(sources, fault))]);
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   const folder = mkdtempSync(join(ROOT, 'dist', 'model-'));
-  for (const [file, text] of planted) {
-    const target = join(folder, file.replace(/\.ts$/, '.js'));
-    mkdirSync(dirname(target), { recursive: true });
-    writeFileSync(target, transpileOnce(text));
-  }
+  writeCopy(folder, new Map([...planted].map(([file, text]) => [file, transpileOnce(text)])));
   return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
 }
 
@@ -38,7 +34,6 @@ function transpile(text: string): string {
     compilerOptions: {
       target: ts.ScriptTarget.ES2025,
       module: ts.ModuleKind.ESNext,
-      rewriteRelativeImportExtensions: true,
       verbatimModuleSyntax: true,
     },
     transformers: { before: [openPrivateNames] },

@@ -104,7 +104,7 @@ export class Batch {
 
   #runWorker(): Promise<void> {
     return new Promise((done, failed) => {
-      const child = fork(join(import.meta.dirname, 'worker.js'));
+      const child = fork(join(import.meta.dirname, 'worker.ts'));
       let left = 0;
       child.on('message', (result: FromWorker) => {
         this.#took(result);

@@ -41,7 +41,7 @@ export async function open({ plan, keep, recorder, result }: Run, say: (line: st
   mkdirSync('results', { recursive: true });
   writeFileSync(recording, `${lines.join('\n')}\n`);
   say(`${recording} has ${dropped === 0 ? 'all' : 'the last'} ${events} events`);
-  const page = join(import.meta.dirname, '../../services/console/static');
+  const page = join(import.meta.dirname, '../../dist/services/console/static');
   const log = pino({ level: 'warn' }, process.stderr);
   const { signInUrl } = await startConsole({ port: 0, env: {}, rights: [], page, recording, log });
   say(`The console shows it at ${signInUrl}\nPress Ctrl-C to stop.`);

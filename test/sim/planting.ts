@@ -1,15 +1,14 @@
 /**
- * Plants faults: transpiles the shipped machines and the simulator with one edit into a folder of its own, and runs seeds there in
+ * Plants faults: copies the shipped machines and the simulator with one edit into a folder of its own, and runs seeds there in
  * a process of its own until one of them fails.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import ts from 'typescript';
 import { FIRST_SEEDS } from './first-seeds.ts';
 import type { PlantedFault } from './planted.ts';
-import { plant, ROOT, sourcesFrom, type Sources } from './sources.ts';
+import { plant, ROOT, sourcesFrom, writeCopy, type Sources } from './sources.ts';
 import type { runPlan } from './world.ts';
 
 /** What runs in a copy. */
@@ -34,13 +33,13 @@ export class Planter {
     this.close();
   };
 
-  /** Transpiles everything once. `close` removes it, and so does the end of this process. */
+  /** Copies everything once. `close` removes it, and so does the end of this process. */
   constructor() {
     process.once('exit', this.#onExit);
     // Inside the repository, so that packages resolve.
     mkdirSync(join(ROOT, 'dist'), { recursive: true });
     this.#work = mkdtempSync(join(ROOT, 'dist', 'planted-'));
-    write(this.clean, this.#sources);
+    writeCopy(this.clean, this.#sources);
   }
 
   get clean(): string {
@@ -67,7 +66,7 @@ export class Planter {
 
   /** Loads the simulator with the fault into this process. */
   async load(fault: PlantedFault): Promise<typeof runPlan> {
-    const { href } = pathToFileURL(join(this.#copyWith(fault), 'test/sim/world.js'));
+    const { href } = pathToFileURL(join(this.#copyWith(fault), 'test/sim/world.ts'));
     return ((await import(href)) as { runPlan: typeof runPlan }).runPlan;
   }
 
@@ -75,7 +74,7 @@ export class Planter {
     const folder = join(this.#work, fault.name.replace(/\W+/g, '-'));
     const changed = plant(this.#sources, fault);
     cpSync(this.clean, folder, { recursive: true });
-    write(folder, changed);
+    writeCopy(folder, changed);
     return folder;
   }
 
@@ -87,7 +86,7 @@ export class Planter {
   ): Promise<{ seeds: number; seed: number | undefined; violation: string | undefined; chosen: number }> {
     const flags = ['--seeds', String(seeds), '--workers', '1', '--minimise', '0', '--json', ...more];
     return new Promise((resolve, reject) => {
-      const child = spawn(process.execPath, [join(folder, 'test/sim/main.js'), ...flags], {
+      const child = spawn(process.execPath, [join(folder, 'test/sim/main.ts'), ...flags], {
         stdio: ['ignore', 'pipe', 'pipe'],
       });
       this.#running.add(child);
@@ -110,25 +109,6 @@ export class Planter {
       });
     });
   }
-}
-
-function write(folder: string, sources: Sources): void {
-  for (const [file, text] of sources) {
-    const target = join(folder, file.replace(/\.ts$/, '.js'));
-    mkdirSync(dirname(target), { recursive: true });
-    writeFileSync(target, transpile(text));
-  }
-}
-
-function transpile(text: string): string {
-  return ts.transpileModule(text, {
-    compilerOptions: {
-      target: ts.ScriptTarget.ES2025,
-      module: ts.ModuleKind.ESNext,
-      rewriteRelativeImportExtensions: true,
-      verbatimModuleSyntax: true,
-    },
-  }).outputText;
 }
 
 /** `12  a promise is not durable: R1 …`: a row of the table. */

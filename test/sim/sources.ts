@@ -1,5 +1,5 @@
 /** The source that the simulator and the model checker copy, and planted faults as edits of it. No path of the product is named, so files may move. */
-import { existsSync, readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 
 export interface Edit {
@@ -16,14 +16,9 @@ export interface Fault extends Edit {
 /** Texts by their path in the repository. */
 export type Sources = ReadonlyMap<string, string>;
 
-/** The root of the repository, from the source and from the build alike. */
-export const ROOT = rootAbove(import.meta.dirname);
+export const ROOT = join(import.meta.dirname, '../..');
 
-const RELATIVE_IMPORT = /\b(?:from|import) '(\.[^']+\.ts)'/g;
-
-function rootAbove(folder: string): string {
-  return existsSync(join(folder, 'package.json')) ? folder : rootAbove(dirname(folder));
-}
+const OWN_IMPORT = /\b(?:from|import) '([.#][^']+\.ts)'/g;
 
 /** These files, and all that they import statically. */
 export function sourcesFrom(...entries: readonly string[]): Sources {
@@ -32,10 +27,19 @@ export function sourcesFrom(...entries: readonly string[]): Sources {
     if (sources.has(file)) return;
     const text = readFileSync(join(ROOT, file), 'utf8');
     sources.set(file, text);
-    for (const [, path = ''] of text.matchAll(RELATIVE_IMPORT)) visit(posix.join(posix.dirname(file), path));
+    for (const [, path = ''] of text.matchAll(OWN_IMPORT))
+      visit(path.startsWith('#') ? path.slice(1) : posix.join(posix.dirname(file), path));
   };
   entries.forEach(visit);
   return sources;
+}
+
+/** Writes files into a directory, with a package.json that makes `#shared/…` resolve to the copy. */
+export function writeCopy(directory: string, sources: Sources): void {
+  for (const [file, text] of new Map(sources).set('package.json', readFileSync(join(ROOT, 'package.json'), 'utf8'))) {
+    mkdirSync(dirname(join(directory, file)), { recursive: true });
+    writeFileSync(join(directory, file), text);
+  }
 }
 
 /** The files that a fault changes, with their new texts. Throws unless the text of each edit stands in exactly one place. */

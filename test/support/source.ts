@@ -45,6 +45,7 @@ export interface Import {
 export function importsOf(root: string, path: string): Import[] {
   const specifiers = ts.preProcessFile(textOf(root, path), true, true).importedFiles.map((file) => file.fileName);
   return specifiers.map((specifier) => {
+    if (specifier.startsWith('#')) return { from: path, to: specifier.slice(1), local: true };
     const local = specifier.startsWith('.');
     const to = local ? relative(root, resolve(root, dirname(path), specifier)).replaceAll('\\', '/') : specifier;
     return { from: path, to, local };

@@ -8,7 +8,7 @@ import type { PortClaim } from '../../services/local/layout.ts';
 import { ROOT, built, eventually, isAlive, scratch } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 
-export const SCRIPT = 'scripts/start.mjs';
+export const SCRIPT = ['scripts/run.mjs', 'bin/synod.mjs', 'start'];
 const { path: folder, remove } = scratch();
 export { folder };
 export const data = join(folder, 'data');
@@ -37,7 +37,7 @@ interface Started {
 }
 
 export const flags = (...more: string[]): string[] => [
-  SCRIPT,
+  ...SCRIPT,
   '--data',
   data,
   '--port-base',

@@ -1,7 +1,7 @@
 /**
  * Has a release write the killed folder and the snapshot of `released`, and notes what it answers (README.md):
  *
- *   node scripts/run.mjs test/upgrade/make.js CHECKOUT
+ *   node scripts/run.mjs test/upgrade/make.ts CHECKOUT
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';

@@ -6,8 +6,9 @@ import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
+import * as s3 from '@aws-sdk/client-s3';
+import { getProfileName, parseKnownFiles } from '@smithy/core/config';
 import { messageOf, SynodError } from '../../base/errors.ts';
-import * as s3 from './s3-library.ts';
 
 /** Without these, the SDK would wait forever for a server that has gone silent. */
 const TIMEOUTS = { connectionTimeout: 10_000, socketTimeout: 60_000 };
@@ -61,8 +62,8 @@ async function findEndpoint(region: string): Promise<string | undefined> {
 
 /** The SDK ignores a profile or a section that does not exist, and would send the backup to Amazon instead of the intended server. */
 async function readProfile(): Promise<Profile> {
-  const sections = await s3.parseKnownFiles({});
-  const name = s3.getProfileName({});
+  const sections = await parseKnownFiles({});
+  const name = getProfileName({});
   const profile = sections[name];
   if (profile === undefined && name !== 'default')
     throw new Error(`AWS_PROFILE names the profile "${name}", which neither the config nor the credentials file has`);

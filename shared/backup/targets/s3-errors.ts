@@ -1,6 +1,6 @@
 /** Tells the failures of S3 that may pass from those that need a person, and names the setting to check. */
+import * as s3 from '@aws-sdk/client-s3';
 import { messageOf, SynodError } from '../../base/errors.ts';
-import * as s3 from './s3-library.ts';
 
 /** Each pattern is matched against the name, the code and the message of an error. The first match counts. */
 const WRONG_SETTINGS: readonly (readonly [pattern: RegExp, advice: string])[] = [

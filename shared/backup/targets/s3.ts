@@ -1,12 +1,12 @@
 /** A backup in S3, or in a server that speaks its protocol. */
 import { hash } from 'node:crypto';
 import { extname } from 'node:path/posix';
+import * as s3 from '@aws-sdk/client-s3';
 import { SynodError } from '../../base/errors.ts';
 import { inPieces } from './pieces.ts';
 import type { Content, StoredFile, Target } from './port.ts';
 import { createClient } from './s3-client.ts';
 import { failing } from './s3-errors.ts';
-import * as s3 from './s3-library.ts';
 
 /** One part is in memory at a time. S3 takes 10,000 of them, so a file can have 156 GiB. */
 export const PART_BYTES = 16 * 1024 * 1024;

@@ -160,7 +160,7 @@ test('with TLS an operator changes the acceptors and is named in the history, an
 test('npm start says what to do about a deleted folder, runs a further acceptor, starts again, and heals by itself', async () => {
   const [{ path, remove }, claim] = [scratch(), await claimPortBase()];
   const data = join(path, 'data');
-  const flags = ['scripts/start.mjs', '--data', data, '--proposers', '1', '--learners', '1', '--port-base'];
+  const flags = ['bin/synod.mjs', 'start', '--data', data, '--proposers', '1', '--learners', '1', '--port-base'];
   let stop = (): Promise<unknown> => Promise.resolve();
   let out = '';
   const says = (text: RegExp): Promise<RegExpExecArray> =>

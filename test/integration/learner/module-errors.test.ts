@@ -32,16 +32,16 @@ export const machines = { careless: new Careless() };
 
 /** Calls every method of the module, then runs `afterwards`. It prints a line for each error. */
 function run(afterwards: string): { status: number | null; stdout: string } {
-  const built = (path: string): string => JSON.stringify(new URL(`../../../dist/${path}`, import.meta.url));
+  const source = (path: string): string => JSON.stringify(new URL(`../../../${path}`, import.meta.url));
   const file = join(folder, 'module.mjs');
   writeFileSync(file, MODULE);
   const script = `
     import { writeSync } from 'node:fs';
-    import { Lifecycle } from ${built('shared/process/lifecycle.js')};
-    import { assert } from ${built('shared/base/assert.js')};
-    import { connect } from ${built('shared/client/index.js')};
-    import { tracked } from ${built('shared/process/lifecycle.js')};
-    import { loadMachines } from ${built('shared/host/own-machines.js')};
+    import { Lifecycle } from ${source('shared/process/lifecycle.ts')};
+    import { assert } from ${source('shared/base/assert.ts')};
+    import { connect } from ${source('shared/client/index.ts')};
+    import { tracked } from ${source('shared/process/lifecycle.ts')};
+    import { loadMachines } from ${source('shared/host/own-machines.ts')};
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
     const lifecycle = new Lifecycle({ log, graceMs: 1, leave: () => undefined });
     lifecycle.install();

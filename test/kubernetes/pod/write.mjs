@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '/synod/dist/shared/client/index.js';
-import { KVService, PutRequest } from '/synod/dist/shared/wire/gen-store/etcd/rpc.js';
 
 const grpc = createRequire('/synod/')('@grpc/grpc-js');
+const { loadFileDescriptorSetFromBuffer } = createRequire('/synod/')('@grpc/proto-loader');
 
 const PAUSE_MS = 100;
 const TIMEOUT_MS = 10_000;
@@ -18,7 +18,8 @@ const propose = async (value) => (await synod.propose(name, value)).slot;
 
 // Not Synod's own client, which would repeat a put. Like etcd's client, this one waits for a connection and sends a put once.
 const files = ['CA', 'KEY', 'CERT'].map((file) => readFileSync(process.env[`SYNOD_TLS_${file}`]));
-const KV = grpc.makeClientConstructor(KVService, 'etcdserverpb.KV');
+const services = loadFileDescriptorSetFromBuffer(readFileSync('/synod/dist/synod.binpb'), { longs: Number });
+const KV = grpc.makeClientConstructor(services['etcdserverpb.KV'], 'etcdserverpb.KV');
 const etcd = new KV('synod-read.synod:2379', grpc.credentials.createSsl(...files), {
   'grpc.max_reconnect_backoff_ms': 2_000,
   'grpc.service_config_disable_resolution': 1,
@@ -26,7 +27,6 @@ const etcd = new KV('synod-read.synod:2379', grpc.credentials.createSsl(...files
 const put = (value) =>
   new Promise((resolve, reject) => {
     const request = {
-      ...PutRequest.decode(Buffer.alloc(0)),
       key: Buffer.from(`${name}/${value}`),
       value: Buffer.from(value),
     };

@@ -11,7 +11,7 @@ import type { Report } from '../run.ts';
 
 /** Runs a line of code in the copy; what it gives is the answer, as JSON. */
 function inCopy(folder: string, code: string): Promise<unknown> {
-  const program = `import * as run from ${JSON.stringify(pathToFileURL(join(folder, 'test/model/run.js')))};
+  const program = `import * as run from ${JSON.stringify(pathToFileURL(join(folder, 'test/model/run.ts')))};
     const options = { statesMax: 300_000, symmetry: true, onProgress: () => undefined };
     const elapsed = () => performance.now() / 1_000;
     process.stdout.write(JSON.stringify(await (${code})));`;

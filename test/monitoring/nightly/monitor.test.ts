@@ -54,7 +54,7 @@ async function monitored(
 ): Promise<{ readonly targets: readonly string[]; readonly code: number | null; readonly isStopped: boolean }> {
   const [port = 0] = await freePorts(1);
   const place = ['--port', String(port), '--port-base', String(cluster.portBase), '--data', folder];
-  const all = ['scripts/monitor.mjs', ...place, '--json', '--interval', '1', ...args];
+  const all = ['scripts/monitor.ts', ...place, '--json', '--interval', '1', ...args];
   const child = spawn(process.execPath, all, { cwd: ROOT });
   try {
     let said = '';

@@ -12,7 +12,7 @@ import type { Recording } from '../../../shared/ops/trace/recording.ts';
 import { open } from '../../support/console-http.ts';
 import { ROOT, built, eventually, runToEnd, scratch } from '../../support/cluster.ts';
 
-const MAIN = join(ROOT, 'dist/test/sim/main.js');
+const MAIN = join(ROOT, 'test/sim/main.ts');
 const { path: folder, remove } = scratch();
 
 beforeAll(built);

@@ -39,7 +39,7 @@ describe('whole clusters under faults', () => {
     `keep every rule over ${SEEDS} seeds, and meet every fault and every way out of it that counts`,
     async () => {
       await built();
-      const args = ['dist/test/sim/main.js', '--seeds', String(SEEDS), '--workers', '1', '--minimise', '0', '--json'];
+      const args = ['test/sim/main.ts', '--seeds', String(SEEDS), '--workers', '1', '--minimise', '0', '--json'];
       const { out, err } = await runToEnd(args, { msMax: 600_000 * Math.max(1, FACTOR) });
       const { seeds, chosen, reads, violations, holes } = JSON.parse(out) as BatchResult;
       expect([violations, err]).toEqual([[], '']);

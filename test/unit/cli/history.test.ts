@@ -411,7 +411,7 @@ test.each([
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   // Without a reader, opening it would never return.
-  const module = new URL('../../../dist/services/cli/trace/svg-file.js', import.meta.url).href;
+  const module = new URL('../../../services/cli/trace/svg-file.ts', import.meta.url).href;
   const calls = `${reader} m.requireSvgFile(process.argv[1]); m.writeSvgFile(process.argv[1], 'x'.repeat(2 ** 21))`;
   const script = `const m = await import(${JSON.stringify(module)}); ${calls}`;
   const flags = ['--input-type=module', '-e', script, pipe];

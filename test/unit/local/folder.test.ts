@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../services/local/certificates.ts';
 import { claimFolder, learnersIn } from '../../../services/local/folder.ts';
@@ -184,20 +184,20 @@ testWithProc('a build that has ended holds its lock no longer, although its pare
 
 // ── the lock of a build ──────────────────────────────────────────────────────────────────────────────────────────────────
 
-const PREPARE = new URL('../../../scripts/prepare.mjs', import.meta.url).href;
+const SCRIPTS = new URL('../../../scripts/', import.meta.url);
 
 /** Whether a start waits for the owner that a lock names. */
 function isHeld(owner: string, ageMs = 0): boolean {
   writeFileSync(join(folder, 'pid'), owner);
   const madeAt = (Date.now() - ageMs) / 1_000;
   utimesSync(folder, madeAt, madeAt);
-  const script = `import(${JSON.stringify(PREPARE)}).then((it) => console.log(it.isHeld(${JSON.stringify(folder)})))`;
+  const script = `import(${JSON.stringify(new URL('build-lock.mjs', SCRIPTS))}).then((it) => console.log(it.isHeld(${JSON.stringify(folder)})))`;
   return execFileSync(process.execPath, ['-e', script]).toString() === 'true\n';
 }
 
 test('packages that lack the compiler are installed again, with those for development', () => {
   const script = join(folder, 'scripts', 'prepare.mjs');
-  cpSync(fileURLToPath(PREPARE), script);
+  cpSync(SCRIPTS, join(folder, 'scripts'), { recursive: true });
   mkdirSync(join(folder, 'node_modules'));
   for (const file of ['package-lock.json', 'node_modules/.package-lock.json']) writeFileSync(join(folder, file), '{}');
   // It stands in for npm.

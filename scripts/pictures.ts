@@ -5,18 +5,18 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT, prepare } from './prepare.mjs';
+
+const ROOT = join(import.meta.dirname, '..');
 
 /** Races between the members add rows to a run, or take some away. It is played again until its picture has this size. */
 const ROWS = { min: 15, max: 20 };
 const TRIES_MAX = 8;
 
-await prepare();
 const folder = process.argv[2] ?? join(ROOT, 'docs', 'learn', 'pictures');
 for (const name of ['basic', 'multi', 'partition', 'learner', 'fast']) {
   const file = join(folder, `${name}.svg`);
   for (let tries = 1; ; tries++) {
-    const code = await play([join(ROOT, 'scripts', 'demo.mjs'), name, '--svg', file, '--alone', '--fast']);
+    const code = await play([join(ROOT, 'scripts', 'demo.ts'), name, '--svg', file, '--alone', '--fast']);
     if (code !== 0) fail(`${file} is not fit to be committed: the demonstration ended with ${code}`);
     const rows = readFileSync(file, 'utf8').split('<g ').length - 1;
     if (rows >= ROWS.min && rows <= ROWS.max) break;
@@ -25,12 +25,12 @@ for (const name of ['basic', 'multi', 'partition', 'learner', 'fast']) {
   process.stdout.write(`${file}\n`);
 }
 
-function fail(line) {
+function fail(line: string): never {
   process.stderr.write(`${line}\n`);
   process.exit(1);
 }
 
-function play(args) {
+function play(args: readonly string[]): Promise<number> {
   return new Promise((resolve) => {
     const child = spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'inherit'] });
     child.on('error', () => resolve(1));
