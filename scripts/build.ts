@@ -15,7 +15,7 @@ const ROOT = join(import.meta.dirname, '..');
 const ROLES = ['acceptor', 'proposer', 'learner', 'node'].map((name) => `services/${name}/main.ts`);
 /** These share their code, and load large parts such as the S3 client only on demand. */
 const TOOLS = [
-  ...['cli', 'backup', 'console', 'scaler', 'local'].map((name) => `services/${name}/main.ts`),
+  ...['backup', 'console', 'scaler', 'local'].map((name) => `services/${name}/main.ts`),
   'services/scaler/may-stop.ts',
   // docs/examples/python/cluster.mjs loads this one, and bin/synod.mjs the last two.
   'services/local/cluster.ts',
@@ -70,19 +70,22 @@ const FOR_PROGRAMS = {
   legalComments: 'none',
 } satisfies BuildOptions;
 
+const FOR_TOOLS = {
+  ...FOR_PROGRAMS,
+  splitting: true,
+  chunkNames: 'services/parts/[name]-[hash]',
+  // Unused commands of the S3 client can be dropped only from its ES modules.
+  mainFields: ['module', 'main'],
+  // The S3 client would warn about its own later versions, which a user cannot install.
+  define: { 'process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED': '"true"' },
+} satisfies BuildOptions;
+
 async function buildPrograms(): Promise<void> {
   const results = await Promise.all([
     build({ ...FOR_PROGRAMS, entryPoints: ROLES }),
-    build({
-      ...FOR_PROGRAMS,
-      entryPoints: TOOLS,
-      splitting: true,
-      chunkNames: 'services/parts/[name]-[hash]',
-      // Unused commands of the S3 client can be dropped only from its ES modules.
-      mainFields: ['module', 'main'],
-      // The S3 client would warn about its own later versions, which a user cannot install.
-      define: { 'process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED': '"true"' },
-    }),
+    build({ ...FOR_TOOLS, entryPoints: TOOLS }),
+    // synodctl is built alone, because it starts more slowly when its code is spread over many shared files.
+    build({ ...FOR_TOOLS, entryPoints: ['services/cli/main.ts'], chunkNames: 'services/cli/parts/[name]-[hash]' }),
   ]);
   const inputs = results.flatMap(({ metafile }) => Object.keys(metafile.inputs));
   writeFileSync(join(ROOT, 'dist/services/licences.txt'), licenceNotices('The code of the programs', inputs, ROOT));

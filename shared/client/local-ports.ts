@@ -5,7 +5,7 @@ export type RoleName = (typeof ROLES)[number];
 // A bundle in CommonJS has none.
 const { url = '' } = import.meta as Partial<ImportMeta>;
 /** Matches this file as source, and the bundles that Synod's own build makes. */
-const OWN_FILE = /\/local-ports\.|\/dist\/(?:services|shared)\/(?:acceptor|proposer|learner|node|parts)\//;
+const OWN_FILE = /\/local-ports\.|\/dist\/(?:services|shared)\/(?:acceptor|proposer|learner|node|cli|parts)\//;
 /** This is the package in somebody's project or bundle, which has none of the repository's scripts. */
 export const IS_INSTALLED = url.includes('/node_modules/') || !OWN_FILE.test(url);
 /** The command that starts a local cluster, and the same where flags follow. */

@@ -4,8 +4,8 @@ import type { LoadHookSync } from 'node:module';
 /** By a declaration of its module: the functions that begin with such a loop. */
 const PLANTED: Readonly<Record<string, readonly string[]>> = {
   'export function checkPut(': ['checkPut', 'checkRange'],
-  'export class Proposer {': ['step'],
-  'export class Acceptor {': ['step'],
+  'export class Proposer ': ['step'],
+  'export class Acceptor ': ['step'],
 };
 const ROUNDS = 100;
 

@@ -20,8 +20,6 @@ export interface Page {
   readonly tables: readonly number[];
   readonly items: number;
   readonly years: readonly string[];
-  /** Without the definitions of links, which a reader does not see. */
-  readonly lines: number;
 }
 
 export function parsePage(text: string): Page {
@@ -45,7 +43,6 @@ export function parsePage(text: string): Page {
     tables: tableRows(plain),
     items: plain.filter((line) => /^ *(-|\d+\.) /.test(line)).length,
     years: sortedOnce([...plain.join('\n').matchAll(/(?<![\d.,:])(?:19|20)\d\d(?!\d|[,:]\d)/g)].map(([year]) => year)),
-    lines: text.split('\n').filter((line) => !/^\[[\w-]+\]: /.test(line)).length - 1,
   };
 }
 

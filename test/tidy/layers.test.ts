@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import type { Import } from '../support/source.ts';
-import { ROOT, filesOf, importsOf, isTypeScript } from '../support/source.ts';
+import { ROOT, filesOf, importsOf, isTypeScript, textOf } from '../support/source.ts';
 
 /** The folders of shared/, from the bottom up. Each may import those on the lines before its own. */
 const LAYERS = [
@@ -131,6 +131,18 @@ describe('the rooms of the house', () => {
   test('no file imports itself by way of others', () => {
     expect(cycles(ROOT)).toEqual([]);
   });
+});
+
+test('package.json declares every package that is imported', () => {
+  const { dependencies, devDependencies } = JSON.parse(textOf(ROOT, 'package.json'));
+  // The clients of etcd that tests run are projects of their own.
+  const isOwn = (path) => /\.(tsx?|mjs)$/.test(path) && !path.startsWith('test/etcd/clients/');
+  const packages = filesOf(ROOT, ['.'], isOwn)
+    .flatMap((file) => importsOf(ROOT, file))
+    .flatMap(({ to, local }) => (local ? [] : (/^(@[^/]+\/)?[\w.-]+(?=\/|$)/.exec(to)?.[0] ?? [])));
+  expect(packages).toContain('@grpc/grpc-js');
+  const declared = ['synod', ...Object.keys({ ...dependencies, ...devDependencies })];
+  expect(new Set(packages).difference(new Set(declared))).toEqual(new Set());
 });
 
 describe('planted faults are found', () => {

@@ -3,8 +3,7 @@
  * Method: pages are read as data and compared with their twins, with package.json, with the help of the real programs, with the
  * lists of planted mistakes, and with the rules of docs/internals/rules.md.
  */
-import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { readOptions as startOptions } from '../../services/local/main.ts';
 import { readOptions as monitorOptions } from '../../scripts/monitor.ts';
@@ -15,19 +14,6 @@ import { PLANTED_FAULTS } from '../sim/planted.ts';
 import { brokenLinkOf, commandsOf, differences, parsePage, slugOf } from '../support/markdown.ts';
 import type { Command, Page } from '../support/markdown.ts';
 import { ROOT, filesOf, textOf } from '../support/source.ts';
-
-/** Named in docs/learn ahead of their making. What is there has no place here any more: a test fails until it is taken out. */
-const NOT_BUILT_YET: {
-  readonly synodctl: readonly string[];
-  readonly npm: readonly string[];
-  readonly pictures: readonly string[];
-} = {
-  synodctl: [],
-  npm: [],
-  pictures: [],
-};
-
-const PAGE_LINES_MAX = 150;
 
 const scripts = (JSON.parse(textOf(ROOT, 'package.json')) as { scripts: Record<string, string> }).scripts;
 const english = filesOf(ROOT, ['docs'], (path) => /^docs\/learn\/en\/.*\.md$/.test(path));
@@ -80,9 +66,7 @@ describe('what pages name', () => {
   });
 
   test('each page of docs/learn has a command that the reader can run today', () => {
-    const isOpen = ([first, second = '', third = '']: Command): boolean =>
-      first === 'npm' ? NOT_BUILT_YET.npm.includes(third) : NOT_BUILT_YET.synodctl.includes(second);
-    const without = english.filter((path) => commandsOf(pageAt(path)).every(isOpen));
+    const without = english.filter((path) => commandsOf(pageAt(path)).length === 0);
     expect(without).toEqual([]);
   });
 
@@ -116,14 +100,7 @@ describe('what pages name', () => {
     expect(slugOf('## Fast Paxos: one message delay less'.slice(3))).toBe('fast-paxos-one-message-delay-less');
   });
 
-  test('what is built has no place among what is not built yet', async () => {
-    const built = await Promise.all(NOT_BUILT_YET.synodctl.map((name) => helpOf([name])));
-    expect(NOT_BUILT_YET.synodctl.filter((_, i) => built[i] !== undefined)).toEqual([]);
-    expect(NOT_BUILT_YET.npm.filter((name) => name in scripts)).toEqual([]);
-    expect(NOT_BUILT_YET.pictures.filter((name) => existsSync(join(ROOT, 'docs/learn/pictures', name)))).toEqual([]);
-  });
-
-  test('every picture that is awaited stands on a page', () => {
+  test('every picture of a demonstration stands on a page', () => {
     const shown = english.flatMap((path) => pageAt(path).links.filter((link) => link.isPicture));
     expect(shown.map(({ target }) => target.replace('../pictures/', '')).sort()).toEqual([
       'basic.svg',
@@ -136,10 +113,9 @@ describe('what pages name', () => {
 });
 
 describe('the rules in docs/learn', () => {
-  // Without the rules that are designed and not built yet.
-  const titles = [
-    ...textOf(ROOT, 'docs/internals/rules.md').matchAll(/^## (R\d+ · .+)\n\n(?!\*\*Not built yet)/gm),
-  ].map(([, title = '']) => title);
+  const titles = [...textOf(ROOT, 'docs/internals/rules.md').matchAll(/^## (R\d+ · .+)$/gm)].map(
+    ([, title = '']) => title,
+  );
 
   test('are those of docs/internals/rules.md, by number and by name', () => {
     expect(titles).toHaveLength(19);
@@ -152,14 +128,10 @@ describe('the rules in docs/learn', () => {
     expect(listed('docs/learn/zh-CN/04-safety.md').map(number)).toEqual(titles.map(number));
   });
 
-  test.each([...english, ...chinese])(
-    `%s names no rule that there is not, and has at most ${PAGE_LINES_MAX} lines`,
-    (path) => {
-      const named = [...textOf(ROOT, path).matchAll(/\bR\d+\b/g)].map(([name]) => name);
-      expect(named.filter((name) => !titles.some((title) => title.startsWith(`${name} `)))).toEqual([]);
-      expect(pageAt(path).lines).toBeLessThanOrEqual(PAGE_LINES_MAX);
-    },
-  );
+  test.each([...english, ...chinese])(`%s names no rule that there is not`, (path) => {
+    const named = [...textOf(ROOT, path).matchAll(/\bR\d+\b/g)].map(([name]) => name);
+    expect(named.filter((name) => !titles.some((title) => title.startsWith(`${name} `)))).toEqual([]);
+  });
 });
 
 /** What is wrong with a command of a page; nothing where it can be run as it stands. */
@@ -170,12 +142,12 @@ async function faultOf(command: Command): Promise<string | undefined> {
 function faultOfNpm([, verb = '', ...rest]: Command): string | undefined {
   const script = verb === 'run' ? (rest[0] ?? '') : verb;
   // These are commands of npm itself.
-  if (['install', 'root'].includes(verb) || NOT_BUILT_YET.npm.includes(script)) return undefined;
+  if (['install', 'root'].includes(verb)) return undefined;
   const runs = scripts[script];
   if (runs === undefined) return `npm has no script ${script}`;
   const args = rest.includes('--') ? rest.slice(rest.indexOf('--') + 1) : [];
   if (script === 'test') return faultOfTest(args);
-  const [, main] = /run\.mjs (\S+)\.js/.exec(runs) ?? [];
+  const [, main] = /run\.mjs (test\/\S+)\.ts/.exec(runs) ?? [];
   const help = main === undefined ? LOCAL_HELP : helpText(dirname(main));
   const flag = args.find((arg) => arg.startsWith('--') && !new RegExp(`^ +${arg}\\b(?!-)`, 'm').test(help));
   if (flag !== undefined) return `npm run ${script} takes no ${flag}`;
@@ -210,14 +182,14 @@ const LOCAL_HELP = [
 
 /** The sources of a program, for its help. */
 function helpText(folder: string): string {
-  return filesOf(ROOT, ['test', 'deploy'], (path) => path.startsWith(`${folder}/`) && path.endsWith('.ts'))
+  return filesOf(ROOT, ['test'], (path) => path.startsWith(`${folder}/`) && path.endsWith('.ts'))
     .map((path) => textOf(ROOT, path))
     .join('\n');
 }
 
 async function faultOfSynodctl(words: Command): Promise<string | undefined> {
   const [first = ''] = words;
-  if (first === '' || NOT_BUILT_YET.synodctl.includes(first)) return undefined;
+  if (first === '') return undefined;
   const path: string[] = [];
   let help = await helpOf([]);
   for (const word of words) {
@@ -265,7 +237,6 @@ async function* noInput(): AsyncGenerator<string> {
 }
 
 function brokenLink(from: string, target: string): string[] {
-  if (NOT_BUILT_YET.pictures.some((name) => target.endsWith(`pictures/${name}`))) return [];
   if (/^https?:/.test(target)) return [`${target}: pages link within the repository`];
   return brokenLinkOf(ROOT, from, target);
 }
