@@ -1,6 +1,6 @@
 /**
- * The base and the components of deploy/kubernetes, made from the chart. The base is the chart with all that is optional turned off, and
- * a component is the difference that its values make.
+ * Generates the kustomize base and components in deploy/kubernetes from the Helm chart. The base is the chart rendered
+ * with all optional features off. Each component is the difference that its Helm values make to the rendered objects.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { stringify } from 'yaml';
@@ -9,7 +9,7 @@ import type { KubeObject } from './render.ts';
 
 interface Component {
   readonly values: readonly string[];
-  /** Components whose objects it changes, and which a kustomization must list before it. */
+  /** The components whose objects this one patches. A kustomization must list them before this one. */
   readonly after?: readonly string[];
   readonly resources?: readonly string[];
 }
@@ -22,7 +22,8 @@ export const COMPONENTS: Readonly<Record<string, Component>> = {
   console: { values: ['console.enabled=true'] },
   'console-operator': { values: ['console.operator=true'], after: ['console', 'cert-manager'] },
   monitoring: {
-    // kustomize can take rules and dashboards from where they are.
+    // Leave the chart's copies of the rules and dashboards out: kustomize can reference the originals in
+    // deploy/monitoring.
     values: ['monitoring.enabled=true', 'monitoring.alerts=false', 'monitoring.dashboards=false'],
     resources: ['../../../monitoring/prometheus', '../../../monitoring'],
   },
@@ -34,12 +35,12 @@ export const COMPONENTS: Readonly<Record<string, Component>> = {
 
 const HEADER = '# Generated from deploy/helm/synod by `npm run manifests`. Do not edit.\n';
 
-/** The values that give what the base gives with these components. */
+/** Returns the Helm values that render the same objects as the base plus these components. */
 export function valuesOf(components: readonly string[]): string[] {
   return [...BASE, ...components.flatMap((name) => COMPONENTS[name]?.values ?? [])];
 }
 
-/** The texts of all generated files, by their paths below the root. */
+/** Returns the contents of all generated files, by their paths relative to the repository root. */
 export function kustomizations(root: string): Record<string, string> {
   const objectsWith = (components: readonly string[]): KubeObject[] =>
     render(root, { values: valuesOf(components) }).map(withoutChecksum);
@@ -61,7 +62,7 @@ export function kustomizations(root: string): Record<string, string> {
   );
 }
 
-/** The documents of each file. */
+/** The YAML documents in each file of one directory, by file name. */
 type Folder = Record<string, readonly object[]>;
 
 function baseFolder(objects: readonly KubeObject[]): Folder {
@@ -79,13 +80,14 @@ function baseFolder(objects: readonly KubeObject[]): Folder {
       options: { labels },
       literals: literalsOf(data),
     })),
-    // A Job cannot be changed, so it must be gone before another version is applied.
+    // A Job is immutable, so it must be deleted after it finishes, or applying the next version would fail.
     patches: [patchOf('Job', 'synod-init', [{ op: 'add', path: '/spec/ttlSecondsAfterFinished', value: 300 }])],
   };
   return {
     'kustomization.yaml': [kustomization],
     'objects.yaml': objects.filter((each) => !isConfigMap(each)),
-    // The Job makes them. They are never applied, and listed only so that what refers to them follows a namePrefix or nameSuffix.
+    // Placeholders for the Secrets that the init Job creates. They are never applied, and are listed only so that
+    // kustomize adds a namePrefix or nameSuffix to the references to them.
     'secrets.yaml': init.rules[0].resourceNames.map((name) => ({
       apiVersion: 'v1',
       kind: 'Secret',
@@ -122,19 +124,25 @@ function componentFolder(
   };
 }
 
-/** A step of a JSON patch (RFC 6902). */
+/** An operation of a JSON patch (RFC 6902). */
 interface Operation {
   readonly op: 'add' | 'replace';
   readonly path: string;
   readonly value: unknown;
 }
 
-/** With a target, a patch does nothing where its object is missing. */
+/**
+ * Returns a kustomize patch with a `target` selector, which makes it a no-op instead of an error if the object does not
+ * exist.
+ */
 function patchOf(kind: string, name: string, operations: readonly Operation[]): object {
   return { target: { kind, name }, patch: stringify(operations, { lineWidth: 0 }) };
 }
 
-/** Values may only add and replace, and add to a list only at its end: then components can be combined. */
+/**
+ * Returns the JSON patch from `old` to `now`. It cannot express removals: a component's values may only add or replace
+ * fields and append to lists, which is what lets components be combined.
+ */
 function difference(old: unknown, now: unknown, path: string): Operation[] {
   if (isDeepStrictEqual(old, now)) return [];
   if (typeof old !== 'object' || typeof now !== 'object' || old === null || now === null)
@@ -155,7 +163,10 @@ function literalsOf(data: Readonly<Record<string, string>>): string[] {
   return Object.entries(data).map(([name, value]) => `${name}=${value}`);
 }
 
-/** kustomize rolls the pods by a hash in the name of the ConfigMap, which also covers what an overlay sets. */
+/**
+ * Removes the chart's `checksum/settings` annotation. kustomize restarts pods through a hash in the ConfigMap's name
+ * instead, which also covers settings from overlays.
+ */
 export function withoutChecksum(object: KubeObject): KubeObject {
   return JSON.parse(JSON.stringify(object), (key, value: unknown) =>
     key === 'annotations' && Object.hasOwn(value as object, 'checksum/settings') ? undefined : value,

@@ -1,4 +1,7 @@
-/** `npm run manifests`: writes the chart's rules for settings, and then the base and the components of deploy/kubernetes. It needs helm. */
+/**
+ * `npm run manifests`: writes the chart's settings.json, and then the kustomize base and components in
+ * deploy/kubernetes. Requires helm.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { kustomizations } from './kustomizations.ts';

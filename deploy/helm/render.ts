@@ -1,11 +1,11 @@
-/** The chart, rendered by `helm template`. */
+/** Renders the Helm chart with `helm template`, and parses the result. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 
 export const CHART = 'deploy/helm/synod';
 
-/** An object of any kind. */
+/** A Kubernetes object of any kind. */
 export interface KubeObject {
   readonly apiVersion: string;
   readonly kind: string;
@@ -21,11 +21,14 @@ export interface Release {
   readonly namespace?: string;
   /** The directory of another chart to render, such as one that depends on Synod's. */
   readonly chart?: string;
-  /** As for `--set`: `acceptors.replicas=5`. */
+  /** Values in the format of `--set`, such as `acceptors.replicas=5`. */
   readonly values?: readonly string[];
 }
 
-/** The objects of an install, without the test. Throws with Helm's words where it refuses. */
+/**
+ * Returns the objects that an install would create, without the chart's test. Throws with Helm's error output if
+ * rendering fails.
+ */
 export function render(root: string, release: Release): KubeObject[] {
   const { name = 'synod', namespace = 'synod', chart = join(root, CHART), values = [] } = release;
   const flags = ['--namespace', namespace, '--skip-tests', ...values.flatMap((each) => ['--set', each])];
@@ -43,7 +46,7 @@ export function parseObjects(text: string): KubeObject[] {
   });
 }
 
-/** `StatefulSet/synod-acceptor` */
+/** Returns an object's kind and name, such as `StatefulSet/synod-acceptor`. */
 export function nameOf({ kind, metadata }: KubeObject): string {
   return `${kind}/${metadata.name}`;
 }

@@ -1,4 +1,7 @@
-/** The chart's settings.json: what the programs accept for each variable that is a number, a size, a duration or one of a few words. */
+/**
+ * Generates the chart's settings.json, with which the chart validates settings: the allowed values of each variable
+ * that is a number, a size, a duration or an enumeration.
+ */
 import type { z } from 'zod';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { backupSettings } from '../../services/backup/config.ts';
@@ -13,7 +16,10 @@ import { CHART } from './render.ts';
 
 export const RULES_FILE = `${CHART}/settings.json`;
 
-/** The settings of every program that the chart runs, by their variables. A variable can belong to several programs. */
+/**
+ * The settings of every program that the chart runs, each with its environment variable. A variable appears once for
+ * each program that reads it.
+ */
 export const SETTINGS: readonly (readonly [variable: string, type: z.ZodType])[] = [
   acceptorSettings,
   proposerSettings,
@@ -23,7 +29,7 @@ export const SETTINGS: readonly (readonly [variable: string, type: z.ZodType])[]
   scalerSettings,
 ].flatMap(({ shape }) => Object.entries<z.ZodType>(shape).map(([key, type]) => [envOf(key), type] as const));
 
-/** `must` is the program's own message for a wrong value. */
+/** The allowed values of a setting. `must` is the error message that the program itself gives for an invalid value. */
 export type Rule = { readonly must: string } & (
   { readonly words: readonly string[] } | { readonly form: string; readonly min: number; readonly max: number }
 );
@@ -40,13 +46,14 @@ function findRule(variable: string, type: z.ZodType): Rule | undefined {
   if (/^[\w.]+(\|[\w.]+)+$/.test(form)) return { words: form.split('|'), must };
   const read = READERS[form];
   if (read === undefined) return undefined;
-  // Only the message has both bounds, because a setting may leave them to the defaults of its kind.
+  // Parse the bounds from the error message. A setting's metadata can omit a bound and use the default of its type, but
+  // the message always has both.
   const [min, max] = / from (\S+) to (\S+)$/.exec(must)?.slice(1).map(read) ?? [];
   if (min === undefined || max === undefined) throw new Error(`the message of ${variable} names no range: ${must}`);
   return { form, min, max, must };
 }
 
-/** The text of the file, with a line for each variable. */
+/** Returns the contents of settings.json, with one line per variable. */
 export function rulesText(): string {
   const rules = new Map<string, Set<string>>();
   for (const [variable, type] of SETTINGS) {

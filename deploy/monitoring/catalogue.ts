@@ -1,4 +1,4 @@
-/** All metrics of all roles, by the very registries that the roles fill. */
+/** Lists the metrics of all roles, by creating and scraping the same registries that the roles use. */
 import { acceptorMetrics, callMetrics } from '../../services/acceptor/metrics.ts';
 import { LearnerMetrics } from '../../services/learner/metrics.ts';
 import { exposeStores } from '../../services/learner/etcd/grpc/store-metrics.ts';
@@ -20,16 +20,16 @@ export const ROLES = ['proposer', 'acceptor', 'learner'] as const;
 type Role = (typeof ROLES)[number];
 
 export interface Metric {
-  /** Without `_bucket`, `_sum`, `_count`. */
+  /** The metric's name, without a histogram's suffix `_bucket`, `_sum` or `_count`. */
   readonly name: string;
   readonly type: string;
   readonly help: string;
-  /** Without `role` and `id`, which every series has, and `le`. */
+  /** The label names, except `role` and `id`, which every series has, and a histogram's `le`. */
   readonly labels: readonly string[];
   readonly role: Role;
 }
 
-/** Every metric whose name begins with `synod_`, in the order in which a role makes them. */
+/** Returns every metric whose name begins with `synod_`, in the order in which each role registers them. */
 export async function catalogue(): Promise<Metric[]> {
   const all = await Promise.all(ROLES.map(async (role) => readScrape(await scrapeOf(role), role)));
   return all.flat();
@@ -37,7 +37,7 @@ export async function catalogue(): Promise<Metric[]> {
 
 async function scrapeOf(role: Role): Promise<string> {
   const metrics = new Metrics({ role, id: 1 });
-  // Values do not matter here: only names, texts and labels are read.
+  // A stub whose every method returns 0. Only the metrics' names, help texts and labels are read, not their values.
   const zero = new Proxy({}, { get: () => () => 0 });
   if (role === 'acceptor') {
     const acceptor = acceptorMetrics(metrics);
@@ -69,7 +69,9 @@ async function scrapeOf(role: Role): Promise<string> {
   return metrics.scrape();
 }
 
-/** The metrics of a scrape by their HELP and TYPE lines, with the labels of their series. */
+/**
+ * Parses a Prometheus scrape into metrics, using the HELP and TYPE lines and the labels of each metric's first series.
+ */
 export function readScrape(text: string, role: Role): Metric[] {
   const found: Metric[] = [];
   for (const [, name = '', help = ''] of text.matchAll(/^# HELP (synod_\S+) (.*)$/gm)) {

@@ -1,6 +1,6 @@
 /**
- * Every file of deploy/monitoring that is made from a source: which it is, and its text. `npm run dashboards` writes
- * them, and a test compares them.
+ * Produces the generated files of deploy/monitoring. `npm run dashboards` writes them, and a test checks that the
+ * committed ones are up to date.
  */
 import type { Dashboard } from '@grafana/grafana-foundation-sdk/dashboard';
 import { stringify } from 'yaml';
@@ -14,12 +14,15 @@ import { prometheusConfig } from './prometheus/config.ts';
 import { readRules } from './rules.ts';
 import { layout } from '../../services/local/layout.ts';
 
-/** The dashboards by their file, the one to open first at the top. */
+/** The dashboards by the name of their file. The overview comes first. */
 export const DASHBOARDS = { cluster, proposer, acceptor, learner, stores, fast } as const;
 
 const FOLDER = 'deploy/monitoring';
 
-/** Files that are wholly made, by their path below the root. `read` gives the text of a file of the repository. */
+/**
+ * Returns the contents of the generated files, by their paths relative to the repository root. `read` reads a file of
+ * the repository.
+ */
 export function madeFiles(read: (path: string) => string): Record<string, string> {
   const made: Record<string, string> = {};
   for (const [name, dashboard] of Object.entries(DASHBOARDS))
@@ -33,13 +36,16 @@ export function madeFiles(read: (path: string) => string): Record<string, string
   return made;
 }
 
-/** JSON with small objects on one line: to be read in a difference, and to fit into one ConfigMap with the others. */
+/**
+ * Formats a dashboard as JSON with each small object on one line. That keeps diffs readable, and lets all dashboards
+ * fit into one ConfigMap.
+ */
 function dashboardText(dashboard: Dashboard): string {
   const text = JSON.stringify(dashboard, null, 1);
   return `${text.replaceAll(/([[{])\n\s*([^[\]{}]{1,100}?)\n\s*([\]}])/g, (_, open: string, inner: string, close: string) => `${open} ${inner.replaceAll(/\n\s*/g, ' ')} ${close}`)}\n`;
 }
 
-/** The rules as an object of the Prometheus operator. */
+/** Returns the recording and alerting rules as a PrometheusRule object for the Prometheus operator. */
 function prometheusRule(read: (path: string) => string): string {
   const rule = {
     apiVersion: 'monitoring.coreos.com/v1',

@@ -1,4 +1,4 @@
-/** `npm run dashboards`: writes dashboards and rules anew from their sources. */
+/** `npm run dashboards`: regenerates the dashboards and the Prometheus files from their sources. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../shared/base/errors.ts';

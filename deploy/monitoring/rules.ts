@@ -1,4 +1,4 @@
-/** The rules of Prometheus, as its files have them. */
+/** Reads the Prometheus recording and alerting rules from their YAML files. */
 import { parse } from 'yaml';
 
 const RULE_FILES = [
@@ -20,7 +20,7 @@ export interface RuleGroup {
   readonly rules: readonly Rule[];
 }
 
-/** The groups of all rule files. `read` gives the text of a file of the repository. */
+/** Returns the rule groups of all rule files. `read` reads a file of the repository. */
 export function readRules(read: (path: string) => string): RuleGroup[] {
   return RULE_FILES.flatMap((path) => (parse(read(path)) as { groups: RuleGroup[] }).groups);
 }

@@ -1,7 +1,9 @@
 /**
- * The acceptors of a local cluster after they were changed (R17). The first ones always run, also when they are
- * removed: the flags of all roles name them as where to ask. A further one runs while it has a folder, or is a member
- * at the address that it would get here.
+ * Keeps the acceptor processes of a local cluster in step with changes of its configuration (R17).
+ *
+ * The original acceptors always run, even after they are removed from the configuration, because every role's flags
+ * list them as the addresses to ask. An acceptor that was added later runs while it has a data directory, or while it
+ * is a member at the address that it would get in this cluster.
  */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -27,20 +29,24 @@ import { shellText } from '../../shared/ops/text.ts';
 export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [], elsewhere: [] };
 
 export interface OnDisk {
-  /** The newest configuration that an acceptor of this cluster has stored; undefined while that is the first. */
+  /**
+   * The newest configuration stored by any acceptor of this cluster; undefined if the acceptors have never been
+   * changed.
+   */
   readonly later: Configuration | undefined;
   /**
-   * The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. None is in
-   * `elsewhere`.
+   * The ids, in ascending order, of the acceptors that have a data directory here or are members at one of this
+   * cluster's addresses. Ids in `elsewhere` are excluded.
    */
   readonly ids: readonly number[];
-  /** Members that somebody else runs: they have another address, and their data is not here. */
+  /** The members that this supervisor does not run: they have a different address, and their data is not here. */
   readonly elsewhere: readonly number[];
 }
 
 /**
- * `first`: the number of acceptors that the cluster began with. Rejects if `data` cannot be listed. An acceptor says by itself what is wrong
- * with its own folder.
+ * Finds the acceptors to run by reading the directories in `data`. `first` is the number of acceptors that the cluster
+ * was created with. Rejects if `data` cannot be listed. Errors in one acceptor's directory are ignored, because that
+ * acceptor reports them when it starts.
  */
 export async function acceptorsIn(data: string, first: number, portBase: number): Promise<OnDisk> {
   const names = await readdir(data);
@@ -51,7 +57,8 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   );
   const [later] = known.flatMap((each) => each?.newest ?? []).sort((a, b) => b.number - a.number);
   const disks = known.map((each) => each?.disk);
-  // A first acceptor gets a folder in any case, and is called at its address here unless it was given another one.
+  // An original acceptor always has a directory here, so that proves nothing. It runs elsewhere only if the
+  // configuration pins it to another address and names a disk that is not here.
   const elsewhere = (later?.members ?? [])
     .filter(({ acceptor, disk, isPinned }) =>
       acceptor > first ? !folders.includes(acceptor) : isPinned && !disks.includes(disk),
@@ -67,8 +74,8 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
 }
 
 /**
- * The newest configuration in an acceptor's folder and the id of its disk, if it has one and is known to belong to this
- * cluster.
+ * Returns the newest configuration stored in an acceptor's directory, and the id of that disk. Returns undefined if it
+ * stores none, or is not known to belong to `cluster`.
  */
 async function knownIn(
   folder: string,
@@ -82,14 +89,17 @@ async function knownIn(
 }
 
 /**
- * Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it
- * would run on as a standby.
+ * Whether this is a later-added acceptor that is not a member and whose data directory is gone. It must not be
+ * restarted: that would recreate the directory, and it would keep running as a standby.
  */
 export function isLeaving({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
   return role === 'acceptor' && id > first && !members.includes(id) && !existsSync(data);
 }
 
-/** What a person is told of members that the others call at another address than they would get here. */
+/**
+ * Returns a notice for each member whose address in the configuration differs from the one that it would get in this
+ * cluster.
+ */
 export function addressLines({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): string[] {
   return (later?.members ?? []).flatMap(({ acceptor, address, isPinned }) => {
     const { grpc } = memberOf('acceptor', acceptor, portBase, data);
@@ -103,7 +113,10 @@ export function addressLines({ later, elsewhere }: OnDisk, first: number, portBa
   });
 }
 
-/** Throws FAILED_PRECONDITION if the members are at the ports of another port base: nobody would find them. */
+/**
+ * Throws FAILED_PRECONDITION if the configuration's addresses belong to a different port base. The acceptors would then
+ * listen on ports where no other member looks for them.
+ */
 export function checkPortBase({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): void {
   for (const { acceptor, address, isPinned } of later?.members ?? []) {
     const { grpc } = memberOf('acceptor', acceptor, portBase, data);
@@ -124,13 +137,13 @@ export function checkPortBase({ later, elsewhere }: OnDisk, first: number, portB
 interface Advice {
   readonly data: string;
   readonly portBase: number;
-  /** The number of acceptors that the cluster began with. */
+  /** The number of acceptors that the cluster was created with. */
   readonly first: number;
-  /** `--replace-after`, as it is written; undefined: never. */
+  /** The value of `--replace-after`, such as `5s`. Undefined if lost acceptors are not replaced automatically. */
   readonly replaceAfter: string | undefined;
 }
 
-/** What a person is told of an acceptor that runs and is no member. */
+/** Returns the notice for a standby, an acceptor that runs but is not a member, with the command that makes it one. */
 function standbyLine({ id, data: folder = '' }: Member, isLost: boolean, advice: Advice): string {
   const { data, portBase, first, replaceAfter } = advice;
   const flags =
@@ -159,14 +172,17 @@ export interface FollowerOptions extends Advice {
   readonly say: (line: string) => void;
 }
 
-/** Starts and stops further acceptors as their data directories come and go, and tells people about standbys. */
+/**
+ * Starts and stops later-added acceptors as their data directories appear and disappear, and prints notices about
+ * standbys.
+ */
 export class AcceptorFollower {
   readonly #options: FollowerOptions;
-  /** The last line on each subject. One that is the same is not said again. */
+  /** The last line printed on each subject, so that an identical line is not printed again. */
   readonly #said = new Map<string, string>();
   /**
-   * Of each acceptor, its pid and the configuration when it was last found ready. Only with one of them can it become a
-   * standby.
+   * For each acceptor, its pid and the members' ids at the time it was last found ready. It can become a standby only
+   * after one of these changes, so it is not polled until then.
    */
   readonly #readyAt = new Map<number, string>();
   #isFollowing = false;
@@ -179,7 +195,10 @@ export class AcceptorFollower {
     return this.#isFollowing;
   }
 
-  /** Tells the launcher who decides now. Resolves with the ids of the acceptors that should run. */
+  /**
+   * Reads the newest configuration from disk and passes its acceptors to the launcher. Resolves with the ids of the
+   * acceptors that should run.
+   */
   async read(): Promise<readonly number[]> {
     const { data, first, portBase, launcher } = this.#options;
     const onDisk = await acceptorsIn(data, first, portBase);
@@ -189,7 +208,7 @@ export class AcceptorFollower {
     return ids;
   }
 
-  /** Until the cluster stops. Never rejects. */
+  /** Polls the data directories and the acceptors until the cluster stops. Never rejects. */
   async follow(): Promise<void> {
     if (this.#isFollowing) return;
     this.#isFollowing = true;
@@ -214,7 +233,8 @@ export class AcceptorFollower {
     const running = launcher.ofRole('acceptor').filter(({ member }) => member.id > first);
     for (const each of running) {
       const { id } = each.member;
-      // The configuration that was read last counts, also if no folder can be read now.
+      // Also check the last known configuration, so that a member is not stopped just because no directory is readable
+      // right now.
       const isLeft = !wanted.includes(id) && !members.includes(id);
       if (!isLeft && !elsewhere.includes(id)) continue;
       await launcher.remove(each);
@@ -229,7 +249,7 @@ export class AcceptorFollower {
       );
   }
 
-  /** Says that an acceptor has become a standby, or a member. */
+  /** Prints a notice if an acceptor has become a standby, or has turned from a standby into a member. */
   async #tell(each: RoleProcess): Promise<void> {
     const { member, name } = each;
     const { ids, elsewhere = [] } = this.#options.launcher.deciders;
@@ -240,7 +260,7 @@ export class AcceptorFollower {
       if (this.#said.delete(name))
         this.#options.say(`${name} is a member now. synodctl status shows whether it is still copying.`);
     }
-    // If the member with this id runs elsewhere, `addressLines` has said so.
+    // If the member with this id runs elsewhere, `addressLines` has already printed a notice about this standby.
     else if (each.standby !== undefined && !elsewhere.includes(member.id))
       this.#sayOnce(name, standbyLine(member, each.standby.isLost, this.#options));
   }

@@ -1,6 +1,6 @@
 /**
- * The certificates of a local cluster with TLS. They are in its data directory, `tls`, and are made and renewed when it
- * starts.
+ * The certificates of a local cluster that runs with `--tls`. They are stored in `tls/` in its data directory, and are
+ * created or renewed at each start.
  */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -14,10 +14,13 @@ import { idFormOf, provideCertificates } from '../../shared/ops/cert/provide.ts'
 import { OPERATOR } from '../../shared/ops/directory/site.ts';
 import type { Member } from './layout.ts';
 
-/** The people and programs that use the cluster, each with other rights. */
+/** The ids of the cluster's users, each of which has different permissions. */
 export type Person = 'operator/admin' | 'client/app' | 'reader/prometheus';
 
-/** Provides the certificates of these members and of the people. Resolves with the `tls.id` that they need, if any. */
+/**
+ * Creates or renews the certificates of these members and of the users. Resolves with the value that the setting
+ * `tls.id` needs, or undefined if its default works.
+ */
 export async function certify(
   folder: string,
   cluster: string,
@@ -26,7 +29,7 @@ export async function certify(
 ): Promise<string | undefined> {
   const keys = new KeyDirectory(join(folder, 'tls'));
   const holders = [...members.map(holderOf), ...PEOPLE];
-  // A line for each certificate is news only if it replaces an older one.
+  // On the first start, all certificates are new, so do not print a line for each.
   await provideCertificates(
     keys,
     { cluster, holders, replacesForeign: true },
@@ -40,24 +43,24 @@ export async function certify(
   );
 }
 
-/** The files with which a member or a person connects. */
+/** Returns the paths of the TLS files of a member or user. */
 export function filesFor(folder: string, who: Pick<Member, 'role' | 'id'> | Person): Required<TlsFiles> {
   const dir = resolve(folder, 'tls', (typeof who === 'string' ? holderFor(who) : holderOf(who)).name);
   return { ca: join(dir, 'ca.crt'), cert: join(dir, 'tls.crt'), key: join(dir, 'tls.key') };
 }
 
-/** What to print if a cluster that has had TLS runs without it. */
+/** Returns a warning for a start without `--tls`, if the cluster has certificates from an earlier start. */
 export function withoutTlsLines(folder: string): string[] {
   if (!existsSync(join(folder, 'tls'))) return [];
   return ['  TLS IS OFF, although this cluster has certificates: no caller needs one. Give --tls at every start.', ''];
 }
 
-/** The same as variables, which roles and `synodctl` read. */
+/** Returns TLS files as the environment variables that the roles and `synodctl` read. */
 export function tlsVariables({ ca, cert, key }: Required<TlsFiles>): Readonly<Record<string, string>> {
   return { SYNOD_TLS_CA: ca, SYNOD_TLS_CERT: cert, SYNOD_TLS_KEY: key };
 }
 
-/** What a shell needs for `synodctl` and `etcdctl`. */
+/** Returns the lines that tell the user how to export the TLS files for `synodctl` and `etcdctl`. */
 export function exportLine(files: TlsFiles | undefined): string[] {
   if (files === undefined) return [];
   const { ca, cert, key } = files as Required<TlsFiles>;
@@ -69,7 +72,7 @@ export function exportLine(files: TlsFiles | undefined): string[] {
   return ["  Give your shell the operator's certificate first:", `  ${line}`, ''];
 }
 
-/** A shell may still have the variables of another cluster. */
+/** Unsets the TLS variables for a child process. The user's shell may still export those of another cluster. */
 export const NO_TLS = { SYNOD_TLS_CA: undefined, SYNOD_TLS_CERT: undefined, SYNOD_TLS_KEY: undefined } as const;
 
 function holderOf({ role, id }: Pick<Member, 'role' | 'id'>): Holder {

@@ -1,6 +1,6 @@
 /**
- * A process of `npm start`: it writes to a log file, ends with its supervisor, and its last words are found in that
- * file.
+ * Starts a child process of `npm start`. The child writes to a log file and exits when its supervisor does. After it
+ * ends, its last output is read from that file to explain why.
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -16,29 +16,30 @@ export interface ChildOptions {
   readonly arguments: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly logFile: string;
-  /** Whether it gets a channel for messages. */
+  /** Whether the child gets an IPC channel. */
   readonly hasChannel?: boolean;
 }
 
 export interface End {
-  /** `ended with code 1` */
+  /** How the process ended, such as `ended with code 1`. */
   readonly how: string;
-  /** It refused its configuration or its data. */
+  /** True if the process exited because it rejected its settings or its data. */
   readonly hasRefused: boolean;
-  /** Its last output. */
+  /** The process's last output, from its log file. */
   readonly said: string;
 }
 
 export interface Child {
-  /** Undefined if it could not be run. */
+  /** Undefined if `spawn` threw. */
   readonly process: ChildProcess | undefined;
   readonly ended: Promise<End>;
 }
 
-/** Never throws: a process that cannot be run has ended. */
+/** Spawns a child process. Never throws: a failure to spawn is reported through `ended`. */
 export function startChild({ command, arguments: given, env, logFile, hasChannel = false }: ChildOptions): Child {
   const log = openLog(logFile);
-  // Without a log, whatever the file has is of earlier runs.
+  // The file offset at which this run's output begins. If the log could not be opened, all of its content is from
+  // earlier runs.
   const logBegin = log === undefined ? Number.MAX_SAFE_INTEGER : fstatSync(log).size;
   const endOf = (how: string, hasRefused = false): End => ({
     how,
@@ -47,13 +48,14 @@ export function startChild({ command, arguments: given, env, logFile, hasChannel
   });
   try {
     const child = spawn(command, given, {
-      // A pipe without data: when it closes, the child knows that its supervisor is gone.
+      // Nothing is written to stdin. The child watches for it to close, which means that the supervisor is gone.
       stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', ...(hasChannel ? ['ipc' as const] : [])],
-      // Not in the terminal's process group: Ctrl-C reaches only the supervisor, which stops its children in order.
+      // Keep the child out of the terminal's process group, so that Ctrl-C reaches only the supervisor, which then
+      // stops its children in order.
       detached: true,
       env: { ...env, SYNOD_SUPERVISED: '1' },
     });
-    // Of a child that is gone, only the exit matters.
+    // Ignore pipe errors: they mean that the child is gone, which the `exit` event reports.
     child.stdin?.on('error', () => undefined);
     const ended = new Promise<End>((resolve) => {
       child.on('error', (error) => resolve(endOf(`could not be run: ${error.message}`)));
@@ -65,7 +67,7 @@ export function startChild({ command, arguments: given, env, logFile, hasChannel
     });
     return { process: child, ended };
   } catch (error) {
-    // Such as a lack of memory, which may pass.
+    // `spawn` can throw for a temporary cause, such as a lack of memory. Treat that like a crash.
     return { process: undefined, ended: Promise.resolve(endOf(`could not be run: ${messageOf(error)}`)) };
   } finally {
     if (log !== undefined) closeSync(log);
@@ -73,15 +75,15 @@ export function startChild({ command, arguments: given, env, logFile, hasChannel
 }
 
 /**
- * Opens a log file. Returns undefined if that is impossible, as on a full disk, or if its place is taken by something
- * else, such as a pipe that no one reads. A role also runs without a log.
+ * Opens a log file for appending. Returns undefined if that fails, as on a full disk, or if the path is not a regular
+ * file, such as a pipe that nobody reads. The role then runs without a log.
  */
 export function openLog(file: string): number | undefined {
   try {
     const found = statSync(file, { throwIfNoEntry: false });
     if (!existsSync(dirname(file))) mkdirSync(dirname(file), { mode: 0o700 });
     if (found === undefined) return openSync(file, 'a', 0o600);
-    // With O_CREAT, this would wait on a frozen file system, even for a file that is there.
+    // Open an existing file without O_CREAT, which would block on a frozen file system even though the file exists.
     return found.isFile() ? openSync(file, constants.O_WRONLY | constants.O_APPEND) : undefined;
   } catch {
     return undefined;
@@ -89,20 +91,22 @@ export function openLog(file: string): number | undefined {
 }
 
 /**
- * The last output of a process: its last lines of text, or else its newest error. What came before a fatal error is
- * left out. If there is nothing, says that the disk is full if that is the case.
+ * Extracts from a log file, starting at offset `begin`, the output that best explains why a process ended: its last
+ * plain-text lines, or else its newest logged error. Output before a fatal error is ignored. If there is none and the
+ * disk is full, returns a message saying so.
  */
 export function lastWords(file: string, begin: number, hasRefused = false): string {
   const all = readEnd(file, begin)
     .split('\n')
     .filter((line) => line.trim() !== '');
   const fatal = all.findLastIndex((line) => parseLine(line)?.level === 'fatal');
-  // A refusal has no stack. One before it is of an error that a module has printed.
+  // A role that refuses to run prints no stack trace. Any stack trace before its message was printed by a user's
+  // module, so skip it.
   const stack = hasRefused ? all.slice(0, -1).findLastIndex((line) => /^\s+at |^}$/.test(line)) : -1;
   const lines = all.slice(Math.max(0, fatal, stack + 1));
   const plain = lines.filter((line) => !line.startsWith('{'));
-  // For an uncaught exception, the line with the error; otherwise all lines. A role that refuses to run has thrown
-  // nothing.
+  // After an uncaught exception, return only the line with the error. This does not apply to a role that refused to
+  // run, which has not thrown.
   const thrown = hasRefused ? undefined : plain.find((line) => /^\w*Error\b/.test(line));
   if (thrown !== undefined) return thrown;
   if (plain.length > 0) return plain.slice(-20).join('\n');
@@ -114,13 +118,13 @@ export function lastWords(file: string, begin: number, hasRefused = false): stri
   return (spaceIn(folder)?.free ?? Infinity) < LOG_BYTES_MIN ? fullText(folder) : '';
 }
 
-/** With less free space, the last log lines may be missing. */
+/** With less free disk space than this, missing output is attributed to a full disk. */
 const LOG_BYTES_MIN = 64 * 1024;
 
-/** More than the last output of a process needs. */
+/** The number of bytes read from the end of a log file, which is ample for a process's last output. */
 const END_BYTES = 64 * 1024;
 
-/** The complete lines at the end of what was written from `begin` on. */
+/** Returns up to END_BYTES from the end of a file, starting at a line boundary and not before offset `begin`. */
 function readEnd(file: string, begin: number): string {
   let log: number | undefined;
   try {
@@ -140,8 +144,8 @@ function readEnd(file: string, begin: number): string {
 const LOG_LINE = z.object({ level: z.string(), msg: z.string() });
 
 /**
- * The fields of a line that a role has logged. Undefined for any other line: a module writes to the same file, in any
- * form.
+ * Parses a JSON log line of a role. Returns undefined for any other line, since a user's module can write arbitrary
+ * text to the same file.
  */
 function parseLine(line: string): z.output<typeof LOG_LINE> | undefined {
   try {

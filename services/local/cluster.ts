@@ -32,21 +32,27 @@ export type { Member, Role, Shape } from './layout.ts';
 export type { RoleCommand } from './role-process.ts';
 
 export interface ClusterOptions extends Partial<Shape> {
-  /** The folder for all data. */
+  /** The directory for all of the cluster's data. */
   readonly data: string;
   /**
-   * gRPC ports are base + 101, 201 and 301 upwards, HTTP ports 1000 above. Default 7000; `free` finds an unused base.
+   * The base of all ports: gRPC ports start at base + 101, 201 and 301, and HTTP ports are 1000 higher. Default 7000.
+   * `free` picks an unused base.
    */
   readonly portBase?: number | 'free';
-  /** Arguments added to those of a role. A flag among them takes the place of the one that the role would get. */
+  /** Extra command-line arguments for each role. A flag given here replaces the one that the supervisor would pass. */
   readonly roleArguments?: Partial<Readonly<Record<Role, readonly string[]>>>;
   /** The group of each learner, in the order of their ids. Those beyond the list are in the default group. */
   readonly groups?: readonly string[] | undefined;
-  /** Acceptors get no `--learners`, and so count every learner. For tests. Default false. */
+  /**
+   * Starts the acceptors without `--learners`, so that they trust any learner that connects. For tests. Default false.
+   */
   readonly believesLearners?: boolean;
   /** Allow injected faults at every role (`synodctl fault`). Default false. */
   readonly faults?: boolean;
-  /** Certificates for members and people, in the data directory. Default false: members share a secret. */
+  /**
+   * Uses TLS, with certificates for members and users in the data directory. Default false: members authenticate with a
+   * shared secret.
+   */
   readonly tls?: boolean;
   /** Environment added to that of every role. */
   readonly env?: Readonly<Record<string, string>>;
@@ -57,20 +63,23 @@ export interface ClusterOptions extends Partial<Shape> {
    */
   readonly replaceAfter?: string | undefined;
   /**
-   * Starts and stops further acceptors as their folders come and go, and says what to do about standbys. Default false.
+   * Starts and stops later-added acceptors as their data directories appear and disappear, and prints advice about
+   * standbys. Default false.
    */
   readonly watches?: boolean;
-  /** Lines for a person. Default: none. */
+  /** Prints a status line for the user. Default: nothing is printed. */
   readonly say?: (line: string) => void;
   /**
-   * Time limit until a proposal must succeed. Afterwards, the error says what is missing. Milliseconds, default
-   * 300,000.
+   * How long to wait for the cluster to become ready. After that, the start fails with an error that lists what is not
+   * ready. Milliseconds, default 300,000.
    */
   readonly readyMsMax?: number;
   /**
-   * How long to wait for members that are not ready, such as a learner that is catching up, once the others are enough
-   * for proposals. With it, a cluster that has run before, or was restored, is not given up after `readyMsMax`: the
-   * start says what is missing, and waits on. Milliseconds. Default: wait for all.
+   * How long to keep waiting for members that are not ready, such as a learner that is catching up, once the ready ones
+   * are enough to serve proposals. Milliseconds. Default: wait for all members.
+   *
+   * If this is set, the start of a cluster that has run before or was restored does not fail after `readyMsMax`. It
+   * prints what is not ready and keeps waiting.
    */
   readonly laggardsMsMax?: number;
   /** Time limit for a role to stop before it is killed. Milliseconds, default 10,000. */
@@ -79,22 +88,25 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly signal?: AbortSignal;
   /** Called once the processes are started, and before they are ready. */
   readonly onStarting?: (cluster: Cluster) => void;
-  /** Called if a start waits on after `readyMsMax`. */
+  /** Called if the start keeps waiting after `readyMsMax` has passed. */
   readonly onLate?: () => void;
-  /** The command of a role, for tests. Default: the built roles. */
+  /** Overrides the program that runs a role, for tests. Default: the built program of that role. */
   readonly roleCommand?: RoleCommand;
 }
 
 export interface Cluster {
   /** The cluster's id. */
   readonly id: string;
-  /** What its members show one another. */
+  /** The shared secret with which members authenticate to each other. */
   readonly secret: string;
-  /** The files of an operator; undefined without TLS. */
+  /** The TLS files of an operator; undefined without TLS. */
   readonly tls: TlsFiles | undefined;
   readonly portBase: number;
   readonly members: readonly Member[];
-  /** `1=127.0.0.1:7101,…`: the members of a role as the flags name them, so without further acceptors. */
+  /**
+   * Returns a role's members in the format of the flags, `1=127.0.0.1:7101,…`. Acceptors that were added later are not
+   * included.
+   */
   endpoints(role: Role): string;
   /** The gRPC addresses of a role, in the order of ids. */
   addresses(role: Role): string[];
@@ -114,39 +126,48 @@ export interface Cluster {
   /** Starts a member. If it runs, it is killed first. */
   restart(role: Role, id: number): Promise<void>;
   /**
-   * Kills a member, deletes its folder and starts it again. For an acceptor, resolves when it answers: as a standby,
-   * until it is replaced.
+   * Kills a member, deletes its data directory and starts it again. For an acceptor, resolves once it answers; it then
+   * runs as a standby until it is replaced in the configuration.
    */
   wipe(role: 'acceptor' | 'learner', id: number): Promise<void>;
   /**
-   * Starts a further acceptor, with an id up to 20. Resolves when it answers: as a standby, until it is added to the
-   * configuration.
+   * Starts an additional acceptor, with an id up to 20. Resolves once it answers; it then runs as a standby until it is
+   * added to the configuration.
    */
   addAcceptor(id: number): Promise<Member>;
-  /** Stops an acceptor, deletes its folder, and takes it out of `members`. The configuration does not change. */
+  /**
+   * Stops an acceptor, deletes its data directory, and removes it from `members`. The cluster's configuration does not
+   * change.
+   */
   dropAcceptor(id: number): Promise<void>;
   /** Why a member refuses to run, undefined if it does not. */
   refusal(role: Role, id: number): string | undefined;
   /**
-   * Resolves when every member, or each of those given, is ready. Without a list, standbys and members that refuse to
-   * run are ignored as long as the others are enough. Throws UNAVAILABLE with what is not ready and why, or
-   * FAILED_PRECONDITION with a refusal.
+   * Resolves when the given members, or by default all members, are ready. By default, standbys and members that refuse
+   * to run are ignored if the rest can serve proposals. Rejects with UNAVAILABLE if members are not ready in time, and
+   * with FAILED_PRECONDITION if a required member refuses to run.
    */
   ready(members?: readonly Pick<Member, 'role' | 'id'>[]): Promise<void>;
-  /** Stops proposers, then learners, then acceptors, and frees the folder. Fails only if its lock cannot be removed. */
+  /**
+   * Stops the proposers, then the learners, then the acceptors, and unlocks the data directory. Rejects only if the
+   * lock cannot be removed.
+   */
   stop(): Promise<void>;
   /**
-   * Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no
-   * quorum is left, or when the cluster's folder is gone.
+   * Resolves with an explanation when the cluster cannot continue: either too many members refuse to run because of
+   * their settings or data, or the data directory is gone.
    */
   readonly refused: Promise<string>;
 }
 
-/** Starts a cluster and waits until a proposal would succeed. If it throws a SynodError, nothing runs. */
+/**
+ * Starts a cluster and waits until it can serve proposals. If this rejects with a SynodError, no process is left
+ * running.
+ */
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   const { acceptors = 3, proposers = 2, learners = 2, quorum = MAJORITY } = options;
   const shape: Shape = { acceptors, proposers, learners, quorum };
-  // Throws for a quorum system that is not safe.
+  // Called only for validation: it throws if the quorum system is unsafe.
   decidersOf(idsUpTo(acceptors), quorum);
   const held = new Held();
   try {
@@ -160,7 +181,10 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
 }
 
 const READY_MS = 300_000;
-/** How long a cluster that has run before, or was restored, waits for a first ready learner. */
+/**
+ * How long the start of an existing or restored cluster waits for any learner to become ready, before it continues
+ * without one.
+ */
 const LEARNERS_MS = 60_000;
 
 class Supervisor implements Cluster {
@@ -175,7 +199,7 @@ class Supervisor implements Cluster {
   readonly #launcher: Launcher<RoleProcess>;
   readonly #acceptors: AcceptorFollower;
   readonly #say: (line: string) => void;
-  /** Of the data directory at the start. */
+  /** The inode of the data directory at the start, to detect that the directory was moved or replaced. */
   readonly #inode: string | undefined;
   #reportRefusal: (why: string) => void = () => undefined;
   #isStarted = false;
@@ -205,7 +229,7 @@ class Supervisor implements Cluster {
     return this.#launcher.members.map(({ member }) => member);
   }
 
-  // Functions of their own, so that callers can take them apart from the cluster.
+  // These are arrow functions, so that callers can destructure them from the cluster.
   readonly endpoints = (role: Role): string => this.#launcher.endpoints(role);
   readonly addresses = (role: Role): string[] => this.#launcher.ofRole(role).map(({ member }) => member.grpc);
   readonly pid = (role: Role, id: number): number | undefined => this.#of(role, id).pid;
@@ -230,8 +254,8 @@ class Supervisor implements Cluster {
     await launcher.startMembers();
     onStarting?.(this);
     await this.#readAcceptors();
-    // Members that are not ready may still serve reads, and an operator needs them, and perhaps new acceptors, to
-    // repair the cause.
+    // After `readyMsMax`, keep the members running instead of failing. They may still serve reads, and the operator
+    // needs them, and perhaps new acceptors, to repair the cause.
     const waitOn = (text: string): void => {
       this.#say(`Its members keep running until Ctrl-C, but ${text}`);
       this.#follow();
@@ -245,7 +269,8 @@ class Supervisor implements Cluster {
         missing.forEach((line) => this.#say(`Not ready yet, and the rest goes on meanwhile: ${line}`)),
     });
     this.#isStarted = true;
-    // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
+    // Report refusals only now that the other members are known to be enough. If a bad setting makes all members
+    // refuse, the start has already failed with a single error.
     for (const each of launcher.members)
       if (each.refusal !== undefined) this.#say(goesOn(each, launcher.deciders, launcher.members));
     this.#follow();
@@ -296,7 +321,7 @@ class Supervisor implements Cluster {
     await checkPorts([member], tls);
     if (tls) await certify(data, this.id, [member], this.#say);
     if (this.#launcher.isStopping) throw new SynodError('CANCELLED', 'the cluster is stopping');
-    // Without its data directory, it would be taken for one that is leaving.
+    // Create the data directory first: the supervisor treats an added acceptor without one as removed, and stops it.
     if (member.data !== undefined) makeFolder(member.data);
     const added = this.#processOf(member);
     this.#launcher.add(added);
@@ -313,7 +338,8 @@ class Supervisor implements Cluster {
 
   #whenToRestart(member: Member): 'now' | 'later' | 'never' {
     const { data } = this.#options;
-    // Restarted roles would create a moved folder anew, or go on from an older copy that has taken its place (R5).
+    // R5: never restart a role if the data directory was moved or replaced. It would start on a new empty directory, or
+    // on an older copy, and so forget its promises and votes.
     if (isGone(data, this.#inode)) {
       const error = goneError(data);
       this.#launcher.fail(error);
@@ -384,13 +410,16 @@ interface Site extends Plan, Pick<ClaimedFolder, 'logs'> {
   readonly idForm: string | undefined;
 }
 
-/** Reserves ports and folder. All checks come before anything is written and any process is started. */
+/**
+ * Reserves the ports and locks the data directory. All checks run before anything is written or any process is started.
+ */
 async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Promise<Site> {
   const { data, tls = false } = options;
-  // Checked first: the ports of a running cluster are in use as well, but they are not the cause.
+  // Check this before the ports. If the same cluster is already running, its ports are in use too, but that error would
+  // be misleading.
   await refuseRunning(data);
   const portBase = await claimPorts(options.portBase ?? 7000, shape, held);
-  // The folder may be new; what else is wrong with it is said when it is claimed.
+  // Ignore errors here: the directory may not exist yet, and any other problem is reported when it is locked below.
   const onDisk = await acceptorsIn(data, shape.acceptors, portBase).catch(() => NONE_ON_DISK);
   checkPortBase(onDisk, shape.acceptors, portBase, data);
   const further = onDisk.ids.flatMap((id) => (id > shape.acceptors ? memberOf('acceptor', id, portBase, data) : []));
@@ -410,10 +439,12 @@ async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Pro
   };
 }
 
-/** The port base of a cluster: as requested, or one that is reserved while the cluster runs. */
+/**
+ * Validates and returns the given port base. For `free`, picks an unused base and reserves it until the cluster stops.
+ */
 async function claimPorts(portBase: number | 'free', shape: Shape, held: Held): Promise<number> {
-  // synodctl takes whoever listens on the first ports of a role for its members, so these ranges of two clusters must
-  // not overlap.
+  // synodctl finds a local cluster's members by probing the first LOOKED_AT ports of each role. Require aligned bases,
+  // so that these ranges of two clusters cannot overlap.
   if (portBase !== 'free' && portBase % LOOKED_AT !== 0)
     throw new SynodError(
       'INVALID_ARGUMENT',

@@ -1,4 +1,6 @@
-/** The console of `npm start`. It is a process of its own, and the cluster goes on whatever happens to it. */
+/**
+ * Runs the web console for `npm start`. The console is a separate process, and the cluster keeps running if it fails.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { programFile } from '../../shared/process/package-files.ts';
@@ -28,7 +30,7 @@ interface Options {
   readonly data: string;
   readonly faults: boolean;
   readonly say: (line: string) => void;
-  /** Another program, for tests. */
+  /** Overrides the console's program, for tests. */
   readonly main?: string;
 }
 
@@ -49,7 +51,7 @@ export class LocalConsole {
     this.#logFile = join(options.data, 'logs', 'console.log');
   }
 
-  /** Returns at once. What goes wrong is said. */
+  /** Starts the console in the background. A failure is printed, not thrown. */
   start(cluster: Supervised): void {
     this.#members = new HurtMembers(cluster);
     this.#url = this.#run(cluster, this.#members).catch((error: unknown) => {
@@ -58,19 +60,24 @@ export class LocalConsole {
     });
   }
 
-  /** Its address, with the token. Undefined if it has failed, or is slow: its address is then said when it is there. */
+  /**
+   * Resolves with the console's URL, including its token. Resolves with undefined if the console has failed or is slow
+   * to start; in the latter case, the URL is printed once it is known.
+   */
   async address(): Promise<string | undefined> {
     if (await within(realClock, 3 * DEFAULT_TIMING.tickMs, this.#url)) return this.#url;
     this.sayAddress();
     return undefined;
   }
 
-  /** Says its address as soon as it has one. */
+  /** Prints the console's URL as soon as it is known. */
   sayAddress(): void {
     void this.#url.then((url) => url === undefined || this.#options.say(`The console is at ${url}`));
   }
 
-  /** Also lets paused members go on, which could not stop otherwise. Never fails. */
+  /**
+   * Stops the console, and resumes the members that it has paused, which could not shut down otherwise. Never rejects.
+   */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#members?.reviveAll('pause');
@@ -91,7 +98,7 @@ export class LocalConsole {
       void this.#ended.then(() => resolve(undefined));
       child?.on('message', (message: FromConsole) => {
         if ('url' in message) resolve(message.url);
-        // With a callback, an answer to a console that is gone is no error.
+        // The empty callback keeps `send` from emitting an error if the console has exited meanwhile.
         else
           void this.#obey(members, message.order).then((answer) =>
             child.send({ ...answer, call: message.call }, () => undefined),
@@ -103,11 +110,12 @@ export class LocalConsole {
   #spawn({ tls, portBase }: Supervised, port: number): Child {
     const rights = `write,operate${this.#options.faults ? ',faults' : ''}`;
     const flags = ['--listen', `${HOST}:${port}`, '--port-base', String(portBase), '--allow', rights];
-    // Apart from the login to the store, the shell's variables may be meant for the roles, or for another cluster.
+    // Drop the SYNOD_ variables, except the store's user and password. They may be meant for the roles or for another
+    // cluster.
     const isPassedOn = (name: string): boolean => !name.startsWith('SYNOD_') || STORE_LOGIN.includes(name);
     const env = {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => isPassedOn(name))),
-      // Without TLS, it finds the secret as synodctl does.
+      // Without TLS, no variable is needed: the console finds the local cluster's secret in the same way as synodctl.
       ...(tls === undefined ? {} : tlsVariables(tls as Required<TlsFiles>)),
     };
     const given = [this.#options.main ?? MAIN, ...flags];
@@ -118,7 +126,7 @@ export class LocalConsole {
     try {
       if (order !== undefined && !this.#options.faults)
         throw new SynodError('PERMISSION_DENIED', 'the cluster was started without --faults');
-      // A cluster that stops starts nobody, and pauses nobody.
+      // While the cluster is stopping, ignore an order to revive a member, and refuse one to kill or pause.
       if (order === undefined || (this.#isStopping && order.what === 'revive')) return { hurt: members.all };
       if (this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
       if (await members.obey(order))
@@ -137,14 +145,14 @@ export class LocalConsole {
     this.#options.say(
       `The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`,
     );
-    // Nobody else would bring them back.
+    // Revive the members that the console has killed or paused, because nothing else would.
     await this.#members?.reviveAll();
   }
 }
 
 const DONE = { kill: 'killed', pause: 'paused', revive: 'brought back' } as const;
 
-/** The members that the console has killed or paused. */
+/** Tracks the members that the console has killed or paused. */
 class HurtMembers {
   readonly #cluster: Supervised;
   #hurt: readonly (Hurt[number] & { readonly pid: number })[] = [];
@@ -153,7 +161,7 @@ class HurtMembers {
     this.#cluster = cluster;
   }
 
-  /** Without those that somebody else has replaced or removed meanwhile. */
+  /** The members that are still killed or paused. Those that were restarted or removed by other means are dropped. */
   get all(): Hurt {
     this.#hurt = this.#hurt.filter(({ role, id, what, pid }) => {
       try {
@@ -167,8 +175,8 @@ class HurtMembers {
   }
 
   /**
-   * Resolves with whether anything changed. Throws NOT_FOUND for an unknown member, FAILED_PRECONDITION for one that
-   * does not run.
+   * Kills, pauses or revives a member, and resolves with whether its state changed. Rejects with NOT_FOUND for an
+   * unknown member, and with FAILED_PRECONDITION for killing or pausing one that is not running.
    */
   async obey({ what, role, id }: Order): Promise<boolean> {
     const cluster = this.#cluster;

@@ -1,23 +1,26 @@
-/** The flags of `npm start` and `npm run monitor`, read and refused in the same way as the settings of the roles. */
+/**
+ * Parses the flags of `npm start` and `npm run monitor`, with the same syntax and error messages as the roles'
+ * settings.
+ */
 import type { z } from 'zod';
 import { flagOf, loadConfig } from '../../shared/process/config/load.ts';
 import { integer } from '../../shared/process/config/values.ts';
 import type { Meta } from '../../shared/process/config/values.ts';
 
-/** The variables that these scripts read. The others, such as SYNOD_ACCEPTORS, are meant for the roles. */
+/** The only environment variables that these scripts read. Others, such as SYNOD_ACCEPTORS, are meant for the roles. */
 const VARIABLES = ['SYNOD_PORT_BASE', 'SYNOD_QUORUM'];
 
 export const portBase = integer({
   describe:
-    'a multiple of 20; gRPC ports are N+101, N+201, N+301 and up, HTTP ports 1000 above, those for clients of etcd N+1601 and up; also SYNOD_PORT_BASE',
+    'a multiple of 20; gRPC ports are N+101, N+201, N+301 and up, HTTP ports 1000 above, etcd API ports N+1601 and up; also SYNOD_PORT_BASE',
   default: '7000',
   min: 1_024,
   max: 63_900,
 });
 
 /**
- * Reads the flags that follow `script`, such as `npm start --`. Returns the text of `--help` if asked for. Throws a
- * ConfigError with every fault.
+ * Parses the flags in `argv`. `script` is the command to show in messages, such as `npm start --`. For `--help`,
+ * returns the help text instead. Throws a ConfigError that lists every invalid flag.
  */
 export function readFlags<S extends z.ZodObject>(
   script: string,

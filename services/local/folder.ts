@@ -1,13 +1,13 @@
 /**
- * The data directory of a local cluster: whose it is, and that only one supervisor uses it.
+ * Validates and locks the data directory of `npm start`, so that only one supervisor uses it. It contains:
  *
- *   init.json        the cluster's id and what must not change with it (record.ts)
- *   secret           what its members show one another
- *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
- *   supervisor.lock  the pid of that supervisor, the port base of its cluster and its pid namespace, for people
+ *   init.json        the cluster's id, size and initial quorum system (record.ts)
+ *   secret           the shared secret with which members authenticate
+ *   lock.….sock      the running supervisor's lock; unlike a pid file, it also works across containers
+ *   supervisor.lock  that supervisor's pid, port base and pid namespace, for error messages
  *   tls/             with --tls, the authority and the certificates
- *   logs/            what each role printed
- *   acceptor-1/ …    one folder for each role that keeps something
+ *   logs/            the output of each member
+ *   acceptor-1/ …    a data directory for each acceptor and learner
  */
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
@@ -32,19 +32,23 @@ import type { Shape } from './layout.ts';
 import { MEMBER_DIRECTORY, establishRecord, readLocalRecord, writeLocalRecord } from './record.ts';
 import type { LocalRecord } from './record.ts';
 
-/** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
+/**
+ * Maximum number of attempts to lock the directory. Two simultaneous starts can both back off, so each retries after a
+ * random pause.
+ */
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
 
 export interface ClaimedFolder extends Pick<Plan, 'record' | 'save' | 'secret'> {
   readonly logs: string;
-  /** Releases the folder for other supervisors. */
+  /** Unlocks the directory, so that another supervisor can use it. */
   readonly release: () => Promise<void>;
 }
 
 /**
- * Locks the folder for this process, and creates it if it is missing or empty. Rejects with FAILED_PRECONDITION, and
- * writes nothing, if it contains something else or a cluster of another shape, or if another supervisor uses it.
+ * Locks the data directory for this process, and initializes it if it is missing or empty. Rejects with
+ * FAILED_PRECONDITION, without writing anything, if it contains unrelated files or a cluster with other acceptors or
+ * quorums, or if another supervisor uses it.
  */
 export async function claimFolder(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
   for (let claims = 1; ; claims++) {
@@ -72,11 +76,12 @@ async function claimOnce(folder: string, shape: Shape, portBase: number): Promis
 
 async function takeFolder(folder: string, planned: LocalRecord, portBase: number): Promise<ClaimedFolder> {
   makeFolder(folder);
-  // Checked first: the note names the pid.
+  // Check this before locking, because its error is more helpful than the lock's: it names the pid of the running
+  // supervisor.
   await refuseRunning(folder);
   const lock = await lockFolder(folder);
   try {
-    // Another start may have come and gone while this one waited for the lock.
+    // Read the record again under the lock: another start may have created the cluster meanwhile.
     const record = readLocalRecord(folder) ?? planned;
     establishRecord(folder, record);
     const secret = secretOf(folder);
@@ -92,7 +97,7 @@ async function takeFolder(folder: string, planned: LocalRecord, portBase: number
       record,
       secret,
       save: (next) => writeLocalRecord(folder, next),
-      // It is made with the first log, and the roles also run without it.
+      // This directory is created when the first log file is opened. The roles also run if that fails.
       logs: join(folder, 'logs'),
       release,
     };
@@ -103,8 +108,8 @@ async function takeFolder(folder: string, planned: LocalRecord, portBase: number
 }
 
 /**
- * The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by
- * another.
+ * Returns the cluster's shared secret, and generates a new one if the file is missing or damaged. Replacing it is safe,
+ * because all members are about to be started with the new one.
  */
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
@@ -115,16 +120,20 @@ function secretOf(folder: string): string {
   return secret;
 }
 
-/** Rejects with FAILED_PRECONDITION, and advice, if a supervisor holds the folder and has left its note. */
+/**
+ * Rejects with FAILED_PRECONDITION and advice if a supervisor holds the directory's lock and has recorded its pid in
+ * supervisor.lock.
+ */
 export async function refuseRunning(folder: string): Promise<void> {
-  // What else is wrong with the folder is said when it is claimed.
+  // Ignore other errors here; they are reported when the directory is locked.
   const isHeld = await requireUnlocked(folder).then(
     () => false,
     (error: unknown) => error instanceof HeldError,
   );
   const note = isHeld ? await readFile(noteIn(folder), 'utf8').catch(() => '') : '';
   const [, pid, base, space] = /^([1-9]\d*) (\d+) (.*)\n$/.exec(note) ?? [];
-  // In another container, that pid is somebody else's.
+  // A pid from another pid namespace, such as another container, means nothing here. Leave the error to the lock in
+  // that case.
   if (pid === undefined || space !== pidSpace()) return;
   const portBase = Number(base);
   const flag = portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`;
@@ -136,17 +145,17 @@ export async function refuseRunning(folder: string): Promise<void> {
   );
 }
 
-/** Whether the folder is no longer the one with this inode, or was emptied. */
+/** Whether the data directory has been deleted, replaced (its inode differs) or emptied. */
 export function isGone(folder: string, inode: string | undefined): boolean {
   try {
     return inodeOf(folder) !== inode || !isThere(join(folder, RECORD_FILE));
   } catch {
-    // A role says by itself what is wrong with its data directory.
+    // For any other error, let the role start: it reports the problem with its data directory itself.
     return false;
   }
 }
 
-/** The record; undefined if there is none, or it cannot be read. `claimFolder` says why. */
+/** Returns the cluster record, or undefined if it is missing or unreadable. `claimDirectory` reports such errors. */
 export function keptIn(folder: string): LocalRecord | undefined {
   try {
     return readLocalRecord(folder);
@@ -155,7 +164,10 @@ export function keptIn(folder: string): LocalRecord | undefined {
   }
 }
 
-/** How many learners the first start in this directory ran; undefined if the directory is new. */
+/**
+ * Returns the number of learners that the cluster in this directory was created with, or undefined if there is no
+ * cluster yet.
+ */
 export function learnersIn(folder: string): number | undefined {
   return keptIn(folder)?.local.learners;
 }
@@ -169,12 +181,15 @@ function noteIn(folder: string): string {
 }
 
 /**
- * Allowed contents of a folder without a cluster: the remains of an interrupted start, and the data of `npm run
- * monitor`.
+ * The files that may be in a directory that has no cluster yet: leftovers of an interrupted start, and the data of `npm
+ * run monitor`.
  */
 const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|init\.json\.tmp|prometheus)$/;
 
-/** The record of the cluster in the folder, undefined if there is none yet. */
+/**
+ * Returns the record of the cluster in the directory, or undefined if there is none yet. Throws FAILED_PRECONDITION if
+ * the directory has unrelated files, or if its cluster does not match the flags.
+ */
 function readCluster(folder: string, shape: Shape, quorum: string): LocalRecord | undefined {
   const refuse = (why: string): never => {
     throw new SynodError('FAILED_PRECONDITION', `The folder ${folder} ${why}`);
@@ -216,7 +231,7 @@ function listFolder(folder: string, refuse: (why: string) => never): string[] {
   }
 }
 
-/** The canonical setting of a cluster's quorum system. Throws INVALID_ARGUMENT if it is not safe. */
+/** Returns the quorum system's setting in canonical form. Throws INVALID_ARGUMENT if the system is unsafe. */
 function settingOf({ acceptors, quorum = MAJORITY }: Shape): string {
   return quorumSystem(quorum, idsUpTo(acceptors)).setting;
 }

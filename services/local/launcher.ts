@@ -1,7 +1,7 @@
 /**
- * A whole cluster on this machine: it gives its members their settings, starts them, creates the cluster if it is new,
- * waits until it is ready, and stops it in order. A member is a process (`role-process.ts`, for `npm start`) or runs in
- * this one (`embedded/member.ts`).
+ * Runs a whole cluster on this machine: computes the members' settings, starts them, initializes the cluster if it is
+ * new, waits until it is ready, and stops it in order. A member is either a child process (`role-process.ts`, for `npm
+ * start`) or runs inside this process (`embedded/member.ts`).
  */
 import { resolve } from 'node:path';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
@@ -15,16 +15,16 @@ import { decidersOf, waitReady } from './ready.ts';
 import type { Deciders, Launched, Patience } from './ready.ts';
 
 export interface Plan {
-  /** Its `isFinished` means that the cluster was ready before this start, or comes from a restore. */
+  /** The cluster record. Its `isFinished` is set if the cluster was ready at an earlier start, or was restored. */
   readonly record: ClusterRecord;
   readonly save: (record: ClusterRecord) => void;
-  /** What the members show one another, without TLS. */
+  /** The shared secret with which members authenticate to each other if TLS is off. */
   readonly secret: string;
   readonly shape: Shape;
   readonly portBase: number;
-  /** The folder in which synodctl may add acceptors. */
+  /** The data directory, in which synodctl may create directories for new acceptors. */
   readonly data?: string;
-  /** The files of an operator. */
+  /** The TLS files of an operator. */
   readonly tls?: Required<TlsFiles> | undefined;
 }
 
@@ -58,7 +58,7 @@ export class Held {
 }
 
 export class Launcher<M extends Launched> {
-  /** The acceptors of the newest configuration that is known here. */
+  /** The acceptors and quorum system of the newest configuration that the launcher knows. */
   deciders: Deciders;
   readonly #plan: Plan;
   readonly #held: Held;
@@ -67,20 +67,21 @@ export class Launcher<M extends Launched> {
   #failure: SynodError | undefined;
   #withdraw: (() => void) | undefined;
 
-  /** The members stop when `held` is released. */
+  /** Disposing of `resources` stops the members. */
   constructor(plan: Plan, held: Held) {
     this.#plan = plan;
     this.#held = held;
     this.#hasRun = plan.record.isFinished === true;
     this.deciders = decidersOf(idsUpTo(plan.shape.acceptors), plan.shape.quorum ?? MAJORITY);
     held.add(() => this.#withdraw?.());
-    // Proposers stop first and acceptors last, so that accepted proposals are still answered and learned.
+    // The stack is disposed of in reverse, so proposers stop first and acceptors last. That way proposals in progress
+    // can still be answered and learned.
     for (const role of ['acceptor', 'learner', 'proposer'] as const)
       held.add(() => this.#all(role, (each) => each.stop()));
     held.add(() => this.#members.forEach((each) => each.expectStop?.()));
   }
 
-  /** Acceptors, proposers, learners. */
+  /** All members: first the acceptors, then the proposers, then the learners. */
   get members(): readonly M[] {
     return this.#members;
   }
@@ -97,14 +98,16 @@ export class Launcher<M extends Launched> {
     return this.#members.filter(({ member }) => member.role === role);
   }
 
-  /** `1=127.0.0.1:7101,…`: the first members of a role, whatever configuration has followed. */
+  /**
+   * Returns a role's original members in the format `1=127.0.0.1:7101,…`, regardless of later configuration changes.
+   */
   endpoints(role: Role): string {
     return this.#first(role)
       .map(([id, address]) => `${id}=${address}`)
       .join(',');
   }
 
-  /** As text, by the names of docs/reference/settings.md. */
+  /** Returns a member's settings as strings, by their names in docs/reference/settings.md. */
   settingsOf({ id, grpc, http, data, etcd }: Member): Record<string, string | undefined> {
     const { record, shape } = this.#plan;
     return {
@@ -119,7 +122,7 @@ export class Launcher<M extends Launched> {
     };
   }
 
-  /** Takes members that do not run yet. */
+  /** Registers members without starting them. */
   add(...added: M[]): void {
     const rank = ({ member }: M): number => ROLES.indexOf(member.role);
     this.#members = [...this.#members, ...added].sort((a, b) => rank(a) - rank(b) || a.member.id - b.member.id);
@@ -132,21 +135,22 @@ export class Launcher<M extends Launched> {
     await removed.stop();
   }
 
-  /** Ends every wait with this error. The first one counts. */
+  /** Makes all current and future waits reject with this error. Only the first call has an effect. */
   fail(error: SynodError): void {
     this.#failure ??= error;
   }
 
   /**
-   * A member that finds nobody at an address waits before its next try, so the members that others call start first.
+   * Starts the acceptors, then the learners, then the proposers. A member backs off after a failed connection, so those
+   * that others connect to start first.
    */
   async startMembers(): Promise<void> {
     for (const role of ['acceptor', 'learner', 'proposer'] as const) await this.#all(role, (each) => each.start());
   }
 
   /**
-   * Waits for a first start. A new cluster is created meanwhile: only the wait notices a member that crashes or refuses
-   * to run.
+   * Waits until the started cluster is ready. A new cluster is initialized concurrently with the wait, because only the
+   * wait detects a member that crashes or refuses to run.
    */
   async becomeReady(patience: Patience): Promise<void> {
     if (this.#hasRun) return this.wait(undefined, patience);
@@ -156,7 +160,8 @@ export class Launcher<M extends Launched> {
     const initialised = initialise(record, {
       acceptors: new Map(this.#first('acceptor')),
       credentials: { tls, secret },
-      // The record is finished only below, once the cluster is ready and may have acknowledged a value.
+      // Save only the disk ids here. `isFinished` is saved below, once the cluster is ready and so may have
+      // acknowledged a value.
       save: ({ disks, isFinished }) => {
         if (isFinished !== true && disks !== undefined) save((record = { ...record, disks }));
       },
@@ -177,7 +182,7 @@ export class Launcher<M extends Launched> {
     save({ ...record, isFinished: true });
   }
 
-  /** See `waitReady`. */
+  /** Calls `waitReady`, and also rejects if `fail` has been called. */
   wait(chosen: readonly M[] | undefined, patience: Patience): Promise<void> {
     const check = (ready: readonly Launched[]): void => {
       if (this.#failure !== undefined) throw this.#failure;
@@ -191,13 +196,19 @@ export class Launcher<M extends Launched> {
     return idsUpTo(shape[`${role}s`]).map((id) => [id, memberOf(role, id, portBase, '').grpc]);
   }
 
-  /** Waits for all, also if one fails, so that none is left half started. */
+  /**
+   * Runs `work` for all members of a role in parallel. Waits for all of them even if one fails, so that none is left
+   * half started.
+   */
   async #all(role: Role, work: (each: M) => void | Promise<void>): Promise<void> {
     const results = await Promise.allSettled(this.ofRole(role).map(async (each) => work(each)));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  /** Lets this user's tools find the credential, for the members as they are now. */
+  /**
+   * Publishes the current members' addresses with the secret or TLS files, so that this user's synodctl and console can
+   * find them.
+   */
   #announce(): void {
     if (this.isStopping) return;
     const { portBase, data, tls, secret } = this.#plan;

@@ -1,4 +1,4 @@
-/** The members of a cluster on this machine, embedded or of `npm start`: their addresses and their folders. */
+/** Assigns ports and data directories to the members of a local cluster, whether embedded or started by `npm start`. */
 import { createServer } from 'node:net';
 import type { Server } from 'node:net';
 import { join } from 'node:path';
@@ -29,22 +29,22 @@ export interface Shape {
 export interface Member {
   readonly role: Role;
   readonly id: number;
-  /** `127.0.0.1:7101` */
+  /** The gRPC address, such as `127.0.0.1:7101`. */
   readonly grpc: string;
-  /** Where other members connect, with TLS: `127.0.0.1:7401`. */
+  /** The address to which other members connect if TLS is on, such as `127.0.0.1:7401`. */
   readonly members: string;
-  /** `127.0.0.1:8101` */
+  /** The HTTP address for metrics and health checks, such as `127.0.0.1:8101`. */
   readonly http: string;
-  /** Where a learner serves clients of etcd: `127.0.0.1:2379`. */
+  /** The address of a learner's etcd API, such as `127.0.0.1:2379`. Undefined for other roles. */
   readonly etcd: string | undefined;
-  /** Its data directory; proposers have none. */
+  /** The member's data directory. Undefined for a proposer, which stores nothing. */
   readonly data: string | undefined;
 }
 
 /** The default quorum system. */
 export const MAJORITY = 'majority';
 
-/** The ids of a role's members. */
+/** Returns the ids 1 to `count`. */
 export function idsUpTo(count: number): number[] {
   return Array.from({ length: count }, (_, at) => at + 1);
 }
@@ -54,7 +54,10 @@ export function httpOf(grpc: string): string {
   return `${HOST}:${portOf(grpc) + 1_000}`;
 }
 
-/** The members of a cluster: gRPC ports base + 101, 201 and 301 and up, HTTP ports 1000 above. */
+/**
+ * Returns the members of a cluster. Their gRPC ports start at base + 101, 201 and 301, and their HTTP ports are 1000
+ * higher.
+ */
 export function layout(shape: Shape, portBase: number, data: string): Member[] {
   return ROLES.flatMap((role) => idsUpTo(shape[`${role}s`]).map((id) => memberOf(role, id, portBase, data)));
 }
@@ -79,17 +82,17 @@ export function etcdAddress(portBase: number, at: number, isUsual = portBase ===
 /** A port base that no other process on this machine can reserve until it is released. */
 export interface PortClaim {
   readonly base: number;
-  /** The ports of all members that such a cluster can have. */
+  /** The ports of the largest cluster that fits this base. */
   readonly ports: number[];
   readonly release: () => Promise<void>;
 }
 
-/** The greatest number of members per role that a reserved base has ports for. */
+/** Maximum number of members per role that a reserved base has ports for. */
 export const CLAIMED_MEMBERS_MAX = 20;
 
 /**
- * All bases that can be reserved, from 10000 on. The ports of their members do not overlap, and are below the range for
- * outgoing connections, so that a member that is down for a moment finds its port free when it comes back.
+ * The port bases that can be reserved, from 10000 upward. Their members' ports do not overlap. They are also below the
+ * ephemeral port range, so that no outgoing connection takes a member's port while that member restarts.
  */
 const BASES = Array.from(
   { length: 11 * 5 },
@@ -97,9 +100,9 @@ const BASES = Array.from(
 );
 
 /**
- * Reserves a port base for a cluster of up to 20 members per role. A socket listens on the base itself, which no member
- * uses: the reservation is visible to all processes, continues while members are down, and ends with this process.
- * Throws UNAVAILABLE if all bases are taken, or the one that is `wanted`.
+ * Reserves a port base for a cluster of up to 20 members per role, by listening on the base port itself, which no
+ * member uses. The reservation is therefore visible to all processes, lasts while members are down, and ends with this
+ * process. Rejects with UNAVAILABLE if `wanted` is taken or, without `wanted`, if all bases are.
  */
 export async function claimPortBase(wanted?: number): Promise<PortClaim> {
   const shape = { acceptors: CLAIMED_MEMBERS_MAX, proposers: CLAIMED_MEMBERS_MAX, learners: CLAIMED_MEMBERS_MAX };
@@ -129,7 +132,7 @@ export async function isFree(port: number): Promise<boolean> {
   return probe !== undefined;
 }
 
-/** A socket that listens on a port and does not keep the process alive; undefined if the port is in use. */
+/** Listens on a loopback port without keeping the process alive. Resolves with undefined if the port is in use. */
 function listen(port: number): Promise<Server | undefined> {
   const server = createServer((socket) => socket.destroy()).unref();
   return new Promise((resolve) => {
@@ -150,7 +153,10 @@ function closed(server: Server): Promise<void> {
   });
 }
 
-/** The members, with other ports for clients of etcd where an etcd may run already. */
+/**
+ * Returns the members, with each learner whose etcd port is already in use, typically by a real etcd, moved to a port
+ * derived from the port base.
+ */
 export async function besideEtcd(members: readonly Member[], portBase: number): Promise<Member[]> {
   return Promise.all(
     members.map(async (member) =>
@@ -161,7 +167,7 @@ export async function besideEtcd(members: readonly Member[], portBase: number): 
   );
 }
 
-/** A port base to suggest, whose ports are far from this port. */
+/** Returns a port base to suggest in an error message, whose ports are far from the port `taken`. */
 export function otherPortBase(taken: number): number {
   return taken >= 15_000 && taken < 20_000 ? 27_000 : 17_000;
 }

@@ -1,4 +1,7 @@
-/** `npm start`: its flags, what it prints, and when it ends. */
+/**
+ * The program behind `npm start`: it parses the flags, starts a local cluster, prints how to use it, and stops it on a
+ * signal.
+ */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,18 +34,25 @@ import { learnersIn } from './folder.ts';
 import { MAJORITY, idsUpTo } from './layout.ts';
 import { outliveErrors, stopRequest } from './signals.ts';
 
-/** A learner that has much to catch up with does not delay proposals. */
+/**
+ * How long the start waits for the remaining members once the cluster can serve proposals. A learner that is far behind
+ * must not hold up the start.
+ */
 const LAGGARDS_MS = 5_000;
-/** An eleventh would serve the default store at the port that the first has for another store. */
+/**
+ * Maximum number of learners. An eleventh learner's port for the default store would collide with the first learner's
+ * port for another store.
+ */
 const LEARNERS_MAX = 10;
 
-/** Prints, runs until it is told to stop, and exits. */
+/** Runs the cluster until a signal or a fatal error stops it, and then exits the process. */
 export async function main(argv: readonly string[]): Promise<void> {
-  // The reader of our output may be slow or gone. The roles are still supervised, and stopped in order.
+  // `standardOutput` neither blocks nor throws if the reader is slow or gone, so the roles stay supervised in that
+  // case.
   const say = (line: string): void => {
     standardOutput().write(`${line}\n`);
   };
-  // Node's own warnings go there: a write that fails must end nothing.
+  // Set up stderr in the same way now. Node prints its own warnings there, and a failed write must not end the process.
   standardError();
   const abort = new AbortController();
   const asked = stopRequest(abort);
@@ -88,18 +98,19 @@ export async function main(argv: readonly string[]): Promise<void> {
 const startFlags = z
   .object({
     acceptors: integer({
-      describe: 'how many acceptors at first: 3, 4, 5, 7 or, without majorities, 6; later, see synodctl acceptor',
+      describe:
+        'the initial number of acceptors: 3, 4, 5, 7, or 6 with a --quorum other than majority; change it later with synodctl acceptor',
       ...{ default: '3', min: ACCEPTORS_MIN, max: ACCEPTORS_MAX },
     }),
     quorum: text({
-      describe: 'which acceptors decide at first, see synodctl quorum; later, synodctl quorum set',
+      describe: 'the initial quorum system, see synodctl quorum; change it later with synodctl quorum set',
       ...{ default: MAJORITY, form: 'SYSTEM' },
     }),
-    proposers: integer({ describe: 'how many proposers', default: '2', min: 1, max: 99 }),
+    proposers: integer({ describe: 'the number of proposers', default: '2', min: 1, max: 99 }),
     learners: optional(
       integer({
         describe:
-          'how many learners; without it, as at the first start of the folder, or 3 for three acceptors, 4 for five and 5 for seven',
+          'the number of learners; by default as at the first start in this directory, or 3 for three acceptors, 4 for five and 5 for seven',
         min: 1,
         max: LEARNERS_MAX,
       }),
@@ -114,10 +125,10 @@ const startFlags = z
         },
       ),
     ),
-    data: text({ describe: 'the folder for all data', default: 'data', form: 'DIR' }),
-    faults: yesNo({ describe: 'allow faults between members, see synodctl fault --help', default: 'false' }),
+    data: text({ describe: 'the directory for all data', default: 'data', form: 'DIR' }),
+    faults: yesNo({ describe: 'allow injecting faults between members, see synodctl fault --help', default: 'false' }),
     tls: yesNo({
-      describe: 'encrypt, and know members and people by certificates, see docs/run/security.md',
+      describe: 'use TLS, and authenticate members and users by certificates, see docs/run/security.md',
       default: 'false',
     }),
     'no.console': yesNo({
@@ -125,7 +136,10 @@ const startFlags = z
       default: 'false',
     }),
     'replace.after': optional(
-      duration({ describe: 'an acceptor whose folder is lost is replaced after this time, such as 5s', min: 1_000 }),
+      duration({
+        describe: 'replace an acceptor whose data directory is lost after this time, such as 5s',
+        min: 1_000,
+      }),
     ),
     'port.base': portBaseFlag,
   })
@@ -133,7 +147,7 @@ const startFlags = z
     const fault = (message: string): void => {
       context.addIssue({ code: 'custom', message });
     };
-    // With majorities, six acceptors survive no more failures than five.
+    // With majority quorums, six acceptors tolerate no more failures than five.
     if (acceptors === 6 && quorum === MAJORITY)
       fault('--acceptors must be 3, 4, 5 or 7, not "6"; six need another --quorum than majority');
     try {
@@ -150,7 +164,10 @@ type StartOptions = Omit<z.output<typeof startFlags>, 'port.base' | 'replace.aft
   readonly replaceAfter?: string;
 };
 
-/** Reads flags and environment. Returns the text of `--help` if asked for. Throws INVALID_ARGUMENT with every fault. */
+/**
+ * Parses the flags and environment variables. For `--help`, returns the help text instead. Throws INVALID_ARGUMENT with
+ * a list of every invalid flag.
+ */
 export function readOptions(
   argv: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
@@ -171,9 +188,11 @@ export function readOptions(
 }
 
 /**
- * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew.
- * It asks until they are ready, because only then do they know all that they lack. While one that runs is unreachable,
- * it says nothing, because that one may have the values.
+ * Prints a warning if some log has values that no learner has. The start does not reveal this by itself, because a
+ * missing data directory is recreated and learners report ready without such logs.
+ *
+ * The learners are polled until they are ready, since only then do they know all that they are missing. Nothing is
+ * printed while a running learner is unreachable, because that learner may have the values.
  */
 async function sayMissingValues(
   cluster: Cluster,
@@ -202,7 +221,10 @@ async function sayMissingValues(
   }
 }
 
-/** A start with fewer learners leaves the folders of the others where they are. */
+/**
+ * Returns advice on where missing values may be. If an earlier start ran more learners, their unused directories may
+ * still have them.
+ */
 function whereToLook(data: string, learners: number): string {
   const folderOf = (id: number): string => join(data, `learner-${id}`);
   const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(folderOf(id)));
@@ -260,7 +282,7 @@ function isWritable(path: string): boolean {
   }
 }
 
-/** Where etcdctl does not look by itself. */
+/** Returns the `--endpoints` flag for etcdctl, or an empty string if the first learner is on etcdctl's default port. */
 function etcdFlag({ members }: Cluster): string {
   const addresses = members.flatMap(({ etcd }) => etcd ?? []);
   return addresses[0]?.endsWith(':2379') === true ? '' : `--endpoints ${addresses.join(',')} `;

@@ -1,4 +1,4 @@
-/** When the members of a local cluster are enough for proposals, and the wait for that. */
+/** Decides whether enough members of a local cluster are ready to serve proposals, and waits until they are. */
 import { dirname } from 'node:path';
 import { SynodError } from '../../shared/base/errors.ts';
 import { hasBothQuorums } from '../../shared/membership/configuration.ts';
@@ -8,42 +8,45 @@ import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { ROLES } from './layout.ts';
 import type { Member, Role } from './layout.ts';
 
-/** A member, whether it is a process of its own or runs in this one. */
+/** A member of a local cluster, either a child process or embedded in this process. */
 export interface Launched {
   readonly member: Member;
   readonly name: string;
-  /** Only a process has one. */
+  /** The member's log file. An embedded member has none. */
   readonly logFile?: string;
   /** Why it refuses to run; undefined if it does not. */
   readonly refusal: string | undefined;
-  /** As of the last `whyNotReady`. */
+  /** Set if the last call of `whyNotReady` found that this acceptor is a standby. */
   readonly standby: Standby | undefined;
-  /** How often it has crashed since it was last ready. */
+  /** The number of crashes since the member was last ready. */
   readonly restarts?: number;
   readonly lastEnd?: string;
   start(): void | Promise<void>;
-  /** Undefined if it is ready. */
+  /** Resolves with the reason why the member is not ready, or with undefined if it is ready. */
   whyNotReady(): Promise<string | undefined>;
-  /** All members hear this before the first is stopped. */
+  /** Called on all members before any of them is stopped, so that none is restarted during the shutdown. */
   expectStop?(): void;
   stop(): Promise<void>;
 }
 
-/** An acceptor that runs and is no member (R17). */
+/** Describes a standby: an acceptor that is running but is not a member of the configuration (R17). */
 export interface Standby {
-  /** It stands in the place of a member, with another disk. */
+  /** True if the acceptor has a member's id but not that member's disk, which means that the member's data is lost. */
   readonly isLost: boolean;
-  /** Its disk was that of a member once, and can never be one again. */
+  /** True if the acceptor's disk once belonged to a member and has been replaced. Such a disk can never rejoin. */
   readonly wasReplaced: boolean;
-  /** In the acceptor's own words. */
+  /** The acceptor's own explanation, from its readiness check. */
   readonly why: string;
 }
 
 const MEMBER_CHECK = 'member: ';
 
-/** By its failed checks, each as `name: why`. Until a cluster has run, empty acceptors only wait for init. */
+/**
+ * Determines from an acceptor's failed readiness checks, each formatted as `name: why`, whether it is a standby. If the
+ * cluster has never run, an empty acceptor is only waiting for init, and does not count as lost.
+ */
 export function standbyOf(failed: readonly string[], hasRun: boolean): Standby | undefined {
-  // Only an acceptor has this check. Other checks may quote what a standby has answered.
+  // Look only at the check `member`, which only acceptors have. Other checks may quote a standby's response.
   const why = failed.find((check) => check.startsWith(MEMBER_CHECK))?.slice(MEMBER_CHECK.length) ?? '';
   const code = codeInCheck(why);
   const kind = hasRun && isRefusal(code, 'all-disks-empty') ? 'lost' : standbyKind(code);
@@ -54,7 +57,7 @@ export function standbyOf(failed: readonly string[], hasRun: boolean): Standby |
 export interface Deciders {
   readonly ids: readonly number[];
   readonly quorum: QuorumSystem;
-  /** Those that somebody else runs. They count as serving, because their state is not known here. */
+  /** The acceptors that this launcher does not run. Their state is unknown, so they are assumed to be up. */
   readonly elsewhere?: readonly number[];
 }
 
@@ -63,7 +66,7 @@ export function decidersOf(ids: readonly number[], setting: string): Deciders {
   return { ids, quorum: quorumSystem(setting, ids) };
 }
 
-/** Why members refuse to run, or acceptors have lost their places. */
+/** Returns the distinct messages of the members that refuse to run and of the acceptors that have lost their data. */
 export function refusals(members: readonly Launched[]): string[] {
   const causes = members.flatMap(({ refusal, standby }) => refusal ?? (standby?.isLost === true ? standby.why : []));
   const refused = [...new Set(causes)];
@@ -81,8 +84,8 @@ function mayServe({ refusal, standby }: Launched): boolean {
 }
 
 /**
- * Whether a quorum of acceptors, a proposer and a learner are among the given members; by default, all that may yet
- * serve.
+ * Whether the members for which `counts` is true include a quorum of acceptors, a proposer and a learner. By default, a
+ * member counts unless it refuses to run or has lost its data.
  */
 export function suffices(
   { ids, quorum, elsewhere = [] }: Deciders,
@@ -92,7 +95,7 @@ export function suffices(
   return ROLES.every((role) => {
     const left = processes.filter((each) => each.member.role === role && counts(each));
     if (role !== 'acceptor') return left.length > 0;
-    // Without a proposer, no value is ever chosen.
+    // Build the bit set of the available acceptors, by their positions in the configuration.
     const positions = ids.reduce(
       (set, id, at) => (elsewhere.includes(id) || left.some(({ member }) => member.id === id) ? set | (1 << at) : set),
       0,
@@ -101,7 +104,7 @@ export function suffices(
   });
 }
 
-/** One line for people about a role that is not needed for a quorum. */
+/** Returns the notice for a member that refuses to run while the cluster continues without it. */
 export function goesOn(who: Launched, { ids, elsewhere = [] }: Deciders, processes: readonly Launched[]): string {
   const { role } = who.member;
   const members = processes.filter(
@@ -117,41 +120,50 @@ export function goesOn(who: Launched, { ids, elsewhere = [] }: Deciders, process
 }
 
 export interface Patience {
-  /** Milliseconds until `onLate`. */
+  /** The time after which `onLate` is called. Milliseconds. */
   readonly readyMsMax: number;
-  /** How long members that are not ready are waited for, once the others are enough. Default: to the end. */
+  /**
+   * How long to keep waiting for the remaining members once the ready ones are enough to serve proposals. Default: no
+   * limit.
+   */
   readonly laggardsMsMax?: number;
-  /** How long a first ready learner is waited for, once the other roles are enough. Default: to the end. */
+  /** How long to wait for any learner to become ready once enough acceptors and proposers are. Default: no limit. */
   readonly learnersMsMax?: number;
-  /** A standby counts as ready although it is among the chosen. */
+  /** Treats a standby as ready even if it is one of the members that were explicitly asked for. */
   readonly takesStandbys?: boolean;
-  /** Members of these roles are always waited for, also as standbys. */
+  /** The roles whose members are all waited for, even standbys, regardless of the two limits above. */
   readonly needed?: readonly Role[];
-  /** Told what is missing, if the wait ends without it. */
+  /** Called with a line for each member that is not ready, if the wait ends without those members. */
   readonly onLaggards?: (missing: readonly string[]) => void;
-  /** Called once, with what is missing. If it returns, the wait goes on. Default: throws UNAVAILABLE. */
+  /**
+   * Called once after `readyMsMax`, with a message that lists what is not ready. If it returns, the wait continues.
+   * Default: throws UNAVAILABLE.
+   */
   readonly onLate?: (text: string) => void;
-  /** Called at each look, with those that are ready. Throws if waiting is in vain. */
+  /** Called after each poll with the members that are ready. It can throw to end a wait that cannot succeed. */
   readonly check?: (ready: readonly Launched[]) => void;
   readonly say?: (line: string) => void;
-  /** Between two looks. Default 50 ms. */
+  /** The interval between polls. Default 50 ms. */
   readonly lookMs?: number;
 }
 
-/** The members as they are now: an operator may change the acceptors during a long wait. */
+/**
+ * The current acceptors and members. They are read again at each poll, because an operator may change the acceptors
+ * during a long wait.
+ */
 interface Present {
   readonly deciders: Deciders;
   readonly members: readonly Launched[];
 }
 
-/** A role that ends this often during a start will not stay up. */
+/** After this many crashes during a start, a member is considered unable to start. */
 const RESTARTS_MAX = 3;
-/** A start that takes longer says so, once. Milliseconds. */
+/** If a start takes longer than this, a "Still waiting" line is printed once. Milliseconds. */
 const LONG_MS = 10_000;
 
 /**
- * Asks members until they are ready: the chosen ones, or all but standbys and those that refuse to run. A ready
- * proposer reaches a quorum and a learner.
+ * Polls members until they are ready. It waits for `chosen` or, if that is undefined, for all members except standbys
+ * and those that refuse to run. A proposer is ready only if it reaches a quorum of acceptors and a learner.
  */
 export async function waitReady(
   present: Present,
@@ -172,7 +184,7 @@ export async function waitReady(
       needed.includes(member.role) ||
       (chosen !== undefined && patience.takesStandbys !== true);
     const unready = answers.filter(({ each, why }) => why !== undefined && isAwaited(each));
-    // A standby that is asked for may yet be made a member.
+    // For explicitly chosen members, only a refusal is fatal. A standby among them may still be made a member.
     const refused = chosen?.flatMap(({ refusal }) => refusal ?? []) ?? refusals(members);
     if (chosen === undefined ? !suffices(deciders, members) : refused.length > 0)
       throw new SynodError('FAILED_PRECONDITION', refused.join('\n'));
@@ -192,7 +204,8 @@ export async function waitReady(
     if (now - began > LONG_MS && !isTold) {
       const who = unready.length > 2 ? `${unready.length} members` : unready.map(({ each }) => each.name).join(' and ');
       say(`Still waiting for ${who}; see the logs in ${dirname(asked[0]?.logFile ?? '')}`);
-      // A quorum is not enough for a cluster that is new or restored, so one refusal can be the cause.
+      // Print the refusals too. A new or restored cluster needs more than a quorum of its acceptors, so a single
+      // refusal can be the cause of the wait.
       for (const line of refused) say(line);
       isTold = true;
     }
@@ -208,7 +221,10 @@ function logOf({ logFile }: Launched): string {
   return logFile === undefined ? '' : ` (log ${logFile})`;
 }
 
-/** Throws for a member that crashes again and again, unless the others may go on without it, and are enough. */
+/**
+ * Throws UNAVAILABLE if a member keeps crashing, unless `mayGoOn` is set and the other members are enough to serve
+ * proposals.
+ */
 function requireStaysUp({ deciders, members }: Present, asked: readonly Launched[], mayGoOn: boolean): void {
   const crashes = ({ refusal, restarts = 0 }: Launched): boolean => refusal === undefined && restarts >= RESTARTS_MAX;
   const found = asked.find(crashes);
@@ -217,12 +233,12 @@ function requireStaysUp({ deciders, members }: Present, asked: readonly Launched
   giveUp(`${found.name} ended ${RESTARTS_MAX} times before it was ready: ${found.lastEnd ?? ''}${logOf(found)}`);
 }
 
-/** How much longer those that are not ready are waited for. */
+/** Returns how much longer to wait for the members that are not ready, given the ones that are. */
 function graceMs({ deciders, members }: Present, ready: readonly Launched[], patience: Patience): number {
   const { laggardsMsMax = Infinity, learnersMsMax = Infinity } = patience;
   if (suffices(deciders, members, (each) => ready.includes(each))) return laggardsMsMax;
-  // One bad log can keep every learner from being ready. They serve all other logs, and only a running cluster can end
-  // that one.
+  // Limit the wait even if no learner is ready. One broken log can keep all learners from becoming ready while they
+  // serve all other logs, and removing that log requires a running cluster.
   const serves = (each: Launched): boolean =>
     ready.includes(each) || (each.member.role === 'learner' && mayServe(each));
   return suffices(deciders, members, serves) ? learnersMsMax : Infinity;

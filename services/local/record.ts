@@ -1,4 +1,4 @@
-/** The record in the data directory of `npm start` or of an embedded cluster. */
+/** Reads and writes the cluster record (init.json) in the data directory of `npm start` or of an embedded cluster. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -16,8 +16,9 @@ const REMEDY =
   'ID is "cluster" in an acceptor\'s identity.json, and N and M are the numbers of the first start. If that start had --quorum Q, add "quorum": "Q"';
 
 /**
- * Reads the record, and changes nothing; undefined if the directory has no cluster yet. Throws FAILED_PRECONDITION if
- * the record is damaged or lost, or is not that of a local cluster.
+ * Reads the record without modifying anything. Returns undefined if the directory has no cluster yet. Throws
+ * FAILED_PRECONDITION if the record is damaged, is missing although members have data, or does not describe a local
+ * cluster.
  */
 export function readLocalRecord(dir: string): LocalRecord | undefined {
   const record = readRecord(dir, REMEDY) ?? readOldRecord(dir, REMEDY);
@@ -27,7 +28,7 @@ export function readLocalRecord(dir: string): LocalRecord | undefined {
       'FAILED_PRECONDITION',
       `The cluster in ${dir} is not a local one: start its members one by one (docs/run/deploy.md), or choose another directory.`,
     );
-  // An empty directory of a member is the mount point of a new volume.
+  // Ignore empty member directories: they can be the mount points of new volumes.
   const members = (existsSync(dir) ? readdirSync(dir) : []).filter(
     (name) => MEMBER_DIRECTORY.test(name) && holdsData(join(dir, name)),
   );
@@ -39,12 +40,12 @@ export function readLocalRecord(dir: string): LocalRecord | undefined {
   );
 }
 
-/** The caller holds the lock of the directory. */
+/** Replaces the record. The caller must hold the directory's lock. */
 export function writeLocalRecord(dir: string, record: ClusterRecord): void {
   replaceFile(join(dir, RECORD_FILE), formatRecord(record));
 }
 
-/** Stores the record of a new cluster, or one that was read from the files of an earlier release. */
+/** Writes the record if there is no init.json yet, and removes any record files in the format of an earlier release. */
 export function establishRecord(dir: string, record: ClusterRecord): void {
   if (!existsSync(join(dir, RECORD_FILE))) writeLocalRecord(dir, record);
   removeOldRecords(dir);

@@ -1,4 +1,4 @@
-/** A member as a process of its own: it is asked by HTTP whether it is ready, and started again after a crash. */
+/** Runs a member as a child process, polls its `/readyz` for readiness, and restarts it after a crash. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -16,7 +16,7 @@ import type { Member, Role } from './layout.ts';
 import { standbyOf } from './ready.ts';
 import type { Launched, Standby } from './ready.ts';
 
-/** The command of a member, and its first arguments. */
+/** Returns the program that runs a member, and the arguments to put before the member's flags. */
 export type RoleCommand = (
   role: Role,
   id: number,
@@ -25,30 +25,36 @@ export type RoleCommand = (
 export interface RoleProcessOptions {
   readonly member: Member;
   readonly arguments: readonly string[];
-  /** Added to the environment of this process; undefined removes a variable. */
+  /** Variables to add to the environment that the child inherits. An undefined value removes the variable. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Whether the cluster was ready once. Until then, empty acceptors only wait for init. */
+  /**
+   * Whether the cluster has ever been ready. Until then, an empty acceptor is waiting for init and has not lost any
+   * data.
+   */
   readonly hasRun?: () => boolean;
-  /** The authorities of its certificate; undefined without TLS. */
+  /** The path of the `ca.crt` with which to verify the member's certificate; undefined without TLS. */
   readonly ca: string | undefined;
   readonly restart: boolean;
   readonly command: RoleCommand | undefined;
   readonly logFolder: string;
-  /** Time limit for a stop, after which it is killed. Default 10 s. */
+  /** How long the process may take to exit after SIGTERM before it is killed. Default 10 s. */
   readonly stopMsMax?: number | undefined;
   readonly say: (line: string) => void;
-  /** The role refused its configuration or data. It is not restarted; `refusal` says why. */
+  /**
+   * Called if the role exits because it rejects its settings or data. It is not restarted, and `refusal` has the
+   * reason.
+   */
   readonly onRefused: (who: RoleProcess) => void;
   /**
-   * Asked when a process that has ended is due to start again. With `later`, it is asked again after the same wait.
-   * Default: now.
+   * Called when a process that has ended is due to be restarted. `later` asks again after the same delay. Default:
+   * always `now`.
    */
   readonly whenToRestart?: () => 'now' | 'later' | 'never';
 }
 
 /**
- * The first restart comes after this time, each further one after twice as long. The count starts again after the role
- * has run for a while.
+ * The delay before the first restart. It doubles with each crash up to RESTART_MS_MAX, and is reset once the role is
+ * ready or has run for RAN_WELL_MS.
  */
 const RESTART_MS_MIN = 2 * DEFAULT_TIMING.heartbeatMs;
 const RESTART_MS_MAX = DEFAULT_TIMING.callMs;
@@ -88,22 +94,25 @@ export class RoleProcess implements Launched {
     return this.#child?.pid;
   }
 
-  /** How often it ended on its own since it was last ready or ran for a while. Kills by this process do not count. */
+  /**
+   * The number of crashes since the member was last ready or ran for RAN_WELL_MS. Exits caused by `signal` do not
+   * count.
+   */
   get restarts(): number {
     return this.#restarts;
   }
 
-  /** How its last process ended, and its last output. */
+  /** A description of how the member's last process ended, with its last output. */
   get lastEnd(): string {
     return this.#lastEnd;
   }
 
-  /** Why it refuses to run, in one sentence; undefined if it does not. */
+  /** The message that explains why the member refuses to run, or undefined if it does not refuse. */
   get refusal(): string | undefined {
     return this.#refusal;
   }
 
-  /** As its last answer to `whyNotReady` said. */
+  /** Set if the last call of `whyNotReady` found that this acceptor is a standby. */
   get standby(): Standby | undefined {
     return this.#standby;
   }
@@ -140,8 +149,8 @@ export class RoleProcess implements Launched {
   }
 
   /**
-   * Replaces the process by a new one; `between` runs while there is none. Callers that ask at the same time share the
-   * new one.
+   * Kills the process and starts a new one, calling `between` while neither is running. Concurrent calls share a single
+   * restart.
    */
   restartNow(between?: () => void): Promise<void> {
     this.#replacing ??= this.#replace(between).finally(() => (this.#replacing = undefined));
@@ -167,7 +176,7 @@ export class RoleProcess implements Launched {
     clearTimeout(this.#timer);
   }
 
-  /** Asks the process to stop and waits; after `stopMsMax` it is killed. */
+  /** Sends SIGTERM and waits for the process to exit. Sends SIGKILL after `stopMsMax`. */
   async stop(): Promise<void> {
     this.expectStop();
     const { stopMsMax: msMax = 2 * DEFAULT_TIMING.callMs } = this.#options;
@@ -180,7 +189,7 @@ export class RoleProcess implements Launched {
     clearTimeout(timer);
   }
 
-  /** Undefined if the role says that it is ready, otherwise what is missing. */
+  /** Requests `/readyz`. Resolves with undefined if the role is ready, and otherwise with the reason. */
   async whyNotReady(): Promise<string | undefined> {
     if (this.#child === undefined) return this.#lastEnd;
     try {
@@ -208,7 +217,7 @@ export class RoleProcess implements Launched {
             minVersion: 'TLSv1.3',
           });
     request.on('timeout', () => request.destroy(new Error(`no answer within ${options.timeout} ms`)));
-    // An error after the head fails the response as well.
+    // Ignore an error on the request after the headers have arrived: reading the response body fails with it too.
     request.on('error', () => undefined);
     return ((await once(request, 'response')) as [IncomingMessage])[0];
   }

@@ -1,4 +1,4 @@
-/** One acceptor or several: promises, votes, the journal and its disk, and who follows. */
+/** The dashboard for acceptors: promises, votes, the journal and its disk, and connected learners. */
 import { MEMBER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { BAD_BELOW_ONE, PLAIN, YES_OR_NO, badFrom, buckets, heatmap, lines, quantiles, stat } from './panels.ts';

@@ -1,4 +1,7 @@
-/** The dashboard to open first: can clients read and write and how fast, is it healthy, what became of proposals, who leads. */
+/**
+ * The overview dashboard: whether clients can read and write, latency, health, the outcomes of proposals, and
+ * leadership.
+ */
 import { CLUSTER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import {
@@ -20,7 +23,10 @@ import {
 
 const READY = `{__name__=~"synod_(acceptor|proposer|learner)_ready",${CLUSTER},role=~"$role"}`;
 
-/** Each factor is 1 or 0. A proposer stays ready until two probes have failed, so its quorum is checked as well. */
+/**
+ * A query that is 1 if the cluster can serve reads and writes, and otherwise 0. It is a product of three conditions.
+ * The first also checks the proposer's quorum, because a proposer stays ready until two probes have failed.
+ */
 const SERVES = [
   `max by (synod_cluster) (synod_proposer_ready{${CLUSTER}} * ignoring (phase) synod_proposer_quorum_connected{${CLUSTER},phase="accept"})`,
   `max by (synod_cluster) (synod_learner_ready{${CLUSTER}})`,
@@ -35,7 +41,7 @@ const FIRST: Row = {
     stat({
       title: 'Reads and writes work',
       help: 'Whether a ready proposer hears a quorum of acceptors, a learner is ready, and no store is full. If not, synodctl status says why. It also names single logs that are stopped.',
-      // Without any proposer or learner, the answer is no, and not missing.
+      // The `or` branch makes the panel show "no" instead of "no data" when all proposers or all learners are down.
       queries: [[`${SERVES} or 0 * max by (synod_cluster) (up{${CLUSTER},job="synod"})`, '{{synod_cluster}}']],
       steps: BAD_BELOW_ONE,
       words: YES_OR_NO,
@@ -63,7 +69,7 @@ const FIRST: Row = {
       help: 'How phases ended: reached, rejected by a higher ballot (in etcd: term), timeout, or for FAST collision and recovered. If hardly any prepare is reached, no leader can be elected. Probes are not included.',
       queries: [
         [
-          // Outcomes that never happened would only fill the legend.
+          // The `and` clause hides outcomes that have never occurred, which would clutter the legend.
           `${rate('synod_proposer_quorums_total', 'phase, result', NO_PROBES)} and sum by (phase, result) (synod_proposer_quorums_total{${NO_PROBES}}) > 0`,
           '{{phase}} {{result}}',
         ],

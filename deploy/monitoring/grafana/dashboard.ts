@@ -1,4 +1,4 @@
-/** What all dashboards have in common: their variables, the links between them, and how panels are laid out. */
+/** The parts that all dashboards share: their variables, the links between them, and the layout of panels. */
 import type { Builder } from '@grafana/grafana-foundation-sdk/cog';
 import {
   AnnotationQueryBuilder,
@@ -16,12 +16,15 @@ import type { Dashboard, Panel } from '@grafana/grafana-foundation-sdk/dashboard
 import { DataqueryBuilder } from '@grafana/grafana-foundation-sdk/prometheus';
 import { DATASOURCE } from './panels.ts';
 
-/** Matches what the variable `cluster` chose. All of them by default, those without such a label included. */
+/**
+ * A label matcher for the clusters selected in the variable `cluster`. The default, All, also matches series without
+ * this label.
+ */
 export const CLUSTER = 'synod_cluster=~"$cluster"';
-/** Matches the members that the variable `instance` chose. */
+/** A label matcher for the members selected in the variable `instance`. */
 export const MEMBER = `${CLUSTER},instance=~"$instance"`;
 
-/** A counter per second, summed by labels. */
+/** Returns a query for the per-second rate of a counter, summed by the labels in `by`. */
 export function rate(metric: string, by: string, matching = MEMBER): string {
   return `sum by (${by}) (rate(${metric}{${matching}}[$__rate_interval]))`;
 }
@@ -32,18 +35,21 @@ export interface Row {
 }
 
 export interface Page {
-  /** Its address and file: `synod-UID`. */
+  /** The dashboard's Grafana uid and file name, without the prefix `synod-`. */
   readonly uid: string;
   readonly title: string;
   readonly description: string;
-  /** A metric of the members that the variable `instance` lists; without one there is no such variable. */
+  /**
+   * The metric from whose series the variable `instance` takes its choices. If undefined, the dashboard has no such
+   * variable.
+   */
   readonly members?: string;
-  /** Whether the variable `role` is there. */
+  /** Whether the dashboard has the variable `role`. */
   readonly roles?: boolean;
   readonly rows: readonly Row[];
 }
 
-/** A variable with values of a label, all of them by default. */
+/** Builds a dashboard variable that offers the values of a label, with all of them selected by default. */
 function labelVariable(name: string, metric: string, help: string, label = name): QueryVariableBuilder {
   return new QueryVariableBuilder(name)
     .label(name)
@@ -58,7 +64,7 @@ function labelVariable(name: string, metric: string, help: string, label = name)
     .current({ selected: true, text: ['All'], value: ['$__all'] });
 }
 
-/** Who began to lead is marked in every graph. */
+/** Builds an annotation that marks, in every graph, when a proposer became a leader. */
 function leaderChanges(): AnnotationQueryBuilder {
   return new AnnotationQueryBuilder()
     .name('leader changes')
@@ -75,7 +81,7 @@ function leaderChanges(): AnnotationQueryBuilder {
     .titleFormat('proposer {{id}} leads');
 }
 
-/** Makes the JSON of a dashboard. */
+/** Builds the JSON model of a dashboard. */
 export function dashboard(page: Page): Dashboard {
   const made = new DashboardBuilder(page.title)
     .uid(`synod-${page.uid}`)
@@ -122,11 +128,14 @@ export function dashboard(page: Page): Dashboard {
   return finished(made.build());
 }
 
-/** Numbers panels, so that a link to one keeps working, and shows links and marks on the page: the builders would hide them in a menu. */
+/**
+ * Adjusts the builders' output. Panels get ids, so that links to a panel keep working. Links and annotations lose their
+ * `placement`, which would hide them in a menu.
+ */
 function finished(built: Dashboard): Dashboard {
   const { panels = [], links = [], annotations, templating } = built;
   for (const each of [...links, ...(annotations.list ?? [])]) delete each.placement;
-  // What only a variable of intervals has.
+  // The builders add these fields to every variable, but they apply only to interval variables.
   for (const each of templating.list ?? []) {
     delete each.auto;
     delete each.auto_min;

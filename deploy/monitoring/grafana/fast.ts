@@ -1,4 +1,4 @@
-/** FAST proposals: which way they went, how long each way took, and what collisions cost. */
+/** The dashboard for FAST proposals: which path they took, the latency of each path, and the cost of collisions. */
 import { CLUSTER, MEMBER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { GREEN, RED, badFrom, buckets, heatmap, lines, quantiles, stat } from './panels.ts';

@@ -1,4 +1,4 @@
-/** One learner or several: whether they keep up and agree, what readers get, and their disks. */
+/** The dashboard for learners: their lag, whether their digests agree, reads, and their disks. */
 import { CLUSTER, MEMBER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { BAD_ABOVE_ZERO, PLAIN, badFrom, buckets, heatmap, lines, quantiles, stat } from './panels.ts';

@@ -1,4 +1,7 @@
-/** The few kinds of panels that the dashboards are made of. Each takes a sentence of help, which Grafana shows behind an (i). */
+/**
+ * Builders for the kinds of panel that the dashboards use. Each panel has a help text, which Grafana shows behind its
+ * (i) icon.
+ */
 import type { Builder } from '@grafana/grafana-foundation-sdk/cog';
 import {
   AxisPlacement,
@@ -29,26 +32,28 @@ import * as timelines from '@grafana/grafana-foundation-sdk/statetimeline';
 import * as tables from '@grafana/grafana-foundation-sdk/table';
 import * as series from '@grafana/grafana-foundation-sdk/timeseries';
 
-/** The data source that the variable of every dashboard chose. */
+/** A reference to the data source selected in the dashboard's variable `datasource`. */
 export const DATASOURCE = { type: 'prometheus', uid: '${datasource}' } as const;
 
-/** Units as Grafana names them. */
+/** Grafana's identifiers for units. */
 export type Unit = 's' | 'ops' | 'bytes' | 'Bps' | 'short' | 'percentunit' | 'none' | 'cps' | 'dateTimeFromNow';
 
-/** An expression, and what its lines are called: `{{label}}` stands for a label's value. */
+/** A PromQL expression and the legend of its series. In the legend, `{{label}}` is replaced by the label's value. */
 export type Query = readonly [expr: string, legend: string];
 
-/** From a value on, a colour. The first counts from below. */
+/**
+ * Colour thresholds: each colour applies from its value upward. The first value is null, which means no lower bound.
+ */
 export type Steps = readonly (readonly [from: number | null, colour: string])[];
 
 interface Shown {
   readonly title: string;
-  /** What it shows and what to watch for: one or two sentences. */
+  /** One or two sentences on what the panel shows and what to watch for. */
   readonly help: string;
   readonly queries: readonly Query[];
-  /** Of 24 columns. Default 8. */
+  /** The width in columns of Grafana's 24-column grid. The default depends on the kind of panel. */
   readonly width?: number;
-  /** In rows of Grafana's grid. Default 8; 4 for a number. */
+  /** The height in rows of Grafana's grid. Default: 8, or 4 for a `stat` panel. */
   readonly height?: number;
 }
 
@@ -57,7 +62,7 @@ interface Lines extends Shown {
   readonly unit?: Unit;
   readonly stacked?: boolean;
   readonly steps?: Steps;
-  /** Lines go up and down in steps. */
+  /** Draws steps instead of interpolating between samples, for values that change discretely. */
   readonly isState?: boolean;
 }
 
@@ -65,7 +70,7 @@ interface Stat extends Shown {
   /** Default `none`. */
   readonly unit?: Unit;
   readonly steps: Steps;
-  /** Words for values, such as 0 and 1. */
+  /** Text and colour to show in place of specific values, such as "no" for 0 and "yes" for 1. */
   readonly words?: Readonly<Record<string, readonly [text: string, colour: string]>>;
 }
 
@@ -74,7 +79,7 @@ export const RED = 'red';
 export const ORANGE = 'orange';
 export const BLUE = 'blue';
 
-/** 1 is good and 0 is bad. */
+/** Shows 1 as a green "yes" and 0 as a red "no". */
 export const YES_OR_NO = { 0: ['no', RED], 1: ['yes', GREEN] } as const;
 export const BAD_BELOW_ONE: Steps = [
   [null, RED],
@@ -82,7 +87,7 @@ export const BAD_BELOW_ONE: Steps = [
 ];
 export const PLAIN: Steps = [[null, BLUE]];
 
-/** Good below these values. */
+/** Returns thresholds that are green for low values, orange from `orange` on (if given), and red from `red` on. */
 export function badFrom(red: number, orange?: number): Steps {
   const warning: Steps = orange === undefined ? [] : [[orange, ORANGE]];
   return [[null, GREEN], ...warning, [red, RED]];
@@ -111,7 +116,10 @@ function targets(queries: readonly Query[]): DataqueryBuilder[] {
   );
 }
 
-/** The middle and the slow end of a histogram, summed over the series that match, or apart by a label. */
+/**
+ * Returns queries for the quantiles of a histogram: the 50th, 95th and 99th percentile over all matching series, or,
+ * with `by`, the 50th and 99th for each value of that label.
+ */
 export function quantiles(metric: string, matching: string, by?: string): Query[] {
   const labels = by === undefined ? 'le' : `${by}, le`;
   return (by === undefined ? [0.5, 0.95, 0.99] : [0.5, 0.99]).map((q) => [
@@ -120,7 +128,7 @@ export function quantiles(metric: string, matching: string, by?: string): Query[
   ]);
 }
 
-/** The buckets of a histogram for a heatmap, summed over the series that match. */
+/** Returns the query for a heatmap of a histogram's buckets, summed over the matching series. */
 export function buckets(metric: string, matching: string): Query[] {
   return [[`sum by (le) (increase(${metric}_bucket{${matching}}[$__rate_interval]))`, '{{le}}']];
 }
@@ -134,12 +142,12 @@ interface PanelBuilder {
   height(rows: number): this;
 }
 
-/** Begins a panel with what all kinds have in common. */
+/** Sets the options that all kinds of panel have. */
 function begin<P extends PanelBuilder>(panel: P, { title, help, width, height = 8 }: Shown & { width: number }): P {
   return panel.title(title).description(help).datasource(DATASOURCE).span(width).height(height);
 }
 
-/** Values over time. */
+/** Builds a time series panel. */
 export function lines(of: Lines): Builder<Panel> {
   const panel = begin(new series.PanelBuilder(), { width: 8, ...of })
     .targets(targets(of.queries))
@@ -165,7 +173,10 @@ export function lines(of: Lines): Builder<Panel> {
   return panel;
 }
 
-/** One number for each line, as it is now. Over a range, a member that is gone would keep its last one. */
+/**
+ * Builds a panel that shows the current value of each series. It uses instant queries: a range query would keep showing
+ * the last value of a member that is gone.
+ */
 export function stat(of: Stat): Builder<Panel> {
   return begin(new stats.PanelBuilder(), { width: 4, height: 4, ...of })
     .targets(targets(of.queries).map((each) => each.instant()))
@@ -178,7 +189,7 @@ export function stat(of: Stat): Builder<Panel> {
     .reduceOptions(new ReduceDataOptionsBuilder().values(false).calcs(['lastNotNull']).fields(''));
 }
 
-/** How many observations of a time fell into each bucket of a histogram. Queries as of `buckets`. */
+/** Builds a heatmap of a histogram of durations. Pass the queries that `buckets` returns. */
 export function heatmap(of: Shown): Builder<Panel> {
   return begin(new heatmaps.PanelBuilder(), { width: 12, ...of })
     .targets(targets(of.queries).map((each) => each.format(PromQueryFormat.Heatmap)))
@@ -189,7 +200,7 @@ export function heatmap(of: Shown): Builder<Panel> {
     .showLegend();
 }
 
-/** What each line was over time, in words. */
+/** Builds a state timeline, which shows each series over time as the named states in `words`. */
 export function states(of: Shown & { readonly words: NonNullable<Stat['words']> }): Builder<Panel> {
   return begin(new timelines.PanelBuilder(), { width: 12, ...of })
     .targets(targets(of.queries))
@@ -207,7 +218,7 @@ export function states(of: Shown & { readonly words: NonNullable<Stat['words']> 
     .tooltip(new VizTooltipOptionsBuilder().mode(TooltipDisplayMode.Single));
 }
 
-/** The newest values with their labels as columns, without those named in `hidden`. */
+/** Builds a table of the current series, with a column for each label except those in `hidden`. */
 export function table(of: Shown & { readonly hidden: readonly string[] }): Builder<Panel> {
   return begin(new tables.PanelBuilder(), { width: 12, ...of })
     .targets(targets(of.queries).map((each) => each.format(PromQueryFormat.Table).instant()))

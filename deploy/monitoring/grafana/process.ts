@@ -1,11 +1,11 @@
-/** A row that every role has: what its process takes, and whether it stands still. */
+/** The panels that every role's dashboard has: readiness, resource usage, and event loop delays. */
 import { MEMBER, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { BAD_ABOVE_ZERO, BAD_BELOW_ONE, BLUE, PLAIN, YES_OR_NO, badFrom, lines, stat } from './panels.ts';
 
 type Role = 'acceptor' | 'proposer' | 'learner';
 
-/** Numbers at the top of a role's dashboard: ready, since when, which version, and whether faults are made on purpose. */
+/** Returns the panels at the top of a role's dashboard: readiness, start time, and active injected faults. */
 export function basics(role: Role): ReturnType<typeof stat>[] {
   return [
     stat({

@@ -1,4 +1,4 @@
-/** One proposer or several: what they take, hold, send and are answered. */
+/** The dashboard for proposers: their connections, proposals and queues, the latency of each phase, and leadership. */
 import { MEMBER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import {

@@ -1,11 +1,14 @@
-/** The stores by their names: how large and how busy each is, and which has an alarm. */
+/** The dashboard for stores: the size, load and alarms of each one. */
 import { MEMBER, dashboard, rate } from './dashboard.ts';
 import type { Row } from './dashboard.ts';
 import { BAD_ABOVE_ZERO, badFrom, lines } from './panels.ts';
 
 const LEGEND = '{{store}} in {{group}}';
 
-/** All learners of a group have the same store, so the one that is furthest speaks for it. */
+/**
+ * Returns a query for one gauge per store. Every learner of a group reports the same store, so the query takes the
+ * maximum over them.
+ */
 function ofStore(name: string): string {
   return `max by (store, group) (synod_learner_etcd_${name}{${MEMBER}})`;
 }

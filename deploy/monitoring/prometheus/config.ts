@@ -1,17 +1,17 @@
-/** The configuration of a Prometheus for a cluster on this machine. */
+/** Generates a Prometheus configuration that scrapes a cluster on this machine. */
 import { stringify } from 'yaml';
 import type { TlsFiles } from '../../../shared/client/index.ts';
 
 export interface PrometheusConfig {
   /** The label `synod_cluster` of every series. */
   readonly cluster: string;
-  /** `127.0.0.1:8101`, … */
+  /** The members' HTTP addresses, such as `127.0.0.1:8101`. */
   readonly targets: readonly string[];
-  /** A path with `*`, absolute or from the folder of the configuration. */
+  /** A glob for the rule files, either absolute or relative to the configuration file. */
   readonly ruleFiles: string;
   /** Seconds between two scrapes, and between two evaluations of the rules. Default 5. */
   readonly intervalSeconds?: number;
-  /** The certificate that Prometheus shows, for a cluster with TLS. Default: plain HTTP. */
+  /** The TLS files with which Prometheus connects to a cluster that uses TLS. Default: plain HTTP. */
   readonly tls?: Required<TlsFiles> | undefined;
 }
 
@@ -24,7 +24,8 @@ export function prometheusConfig(options: PrometheusConfig): string {
     rule_files: [ruleFiles],
     scrape_configs: [
       {
-        // Rules look for the job `synod`. `role` and `id` are on every series already.
+        // The rules select on the job name `synod`. No relabelling is needed, because the roles add `role` and `id` to
+        // every series.
         job_name: 'synod',
         ...(tls === undefined
           ? {}

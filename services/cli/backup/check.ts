@@ -1,4 +1,7 @@
-/** `synodctl backup restore --dry-run`: finds the point and checks the files that lead to it, before anything is stopped for it. */
+/**
+ * `synodctl backup restore --dry-run`: finds the requested point in the backup and verifies the files needed to reach
+ * it. An operator can run this before stopping anything for the real restore.
+ */
 import { isoTime } from '../../../shared/backup/catalog.ts';
 import type { Catalog } from '../../../shared/backup/catalog.ts';
 import { rebuild } from '../../../shared/backup/restore.ts';
@@ -15,11 +18,12 @@ export async function checkRestore(
   options: RestoreOptions,
   io: Io,
 ): Promise<number> {
-  // This refuses wrong flags for the new cluster.
+  // Called only to validate the flags of the new cluster.
   if (options.into !== undefined) parsePlan({ cluster: 'new', ...options });
   const { point } = question;
   const way = await wayTo(catalog, point, await logOfStore(catalog, question));
-  // All checksums are checked either way. Only a revision needs a replay, of its store, to be found.
+  // The checksums of all files are verified in any case. A log is replayed only if a revision was requested: finding
+  // the revision requires replaying its store.
   const wants = (log: string): boolean => log === way.upTo?.log;
   const time = await rebuild(catalog, { ...question, ...way, wants }, (rebuilt) => isoTime(rebuilt.point.time));
   const at = point !== 'newest' && 'time' in point ? isoTime(point.time) : null;

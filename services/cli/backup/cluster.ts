@@ -1,4 +1,7 @@
-/** A new cluster from a backup. The replay fills its learner, and the rest is as in `cluster restore`. */
+/**
+ * Creates the data of a new cluster from a backup. The backup is replayed into the new cluster's learner; the remaining
+ * steps are those of `cluster restore`.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
 import type { Catalog } from '../../../shared/backup/catalog.ts';
@@ -31,7 +34,7 @@ export async function restoreAsCluster(
 ): Promise<number> {
   const plan = parsePlan({ cluster: 'new', ...options });
   const { learner = 1 } = plan;
-  // R7: members of two clusters with one id would take one another for their own.
+  // R7: the new cluster needs a new id. Members of two clusters with the same id would accept each other as peers.
   if (plan.cluster === catalog.cluster)
     throw new SynodError('FAILED_PRECONDITION', `--cluster ${plan.cluster} is the id of the old cluster: give another`);
   requireEmpty(plan, learner);
@@ -53,7 +56,7 @@ export async function restoreAsCluster(
         return filled;
       },
     );
-    // A store that was stopped at a revision takes no further command.
+    // A replica that was opened to stop at a revision applies no further commands, so reopen it for the final ones.
     if (way.upTo !== undefined) await finishReopened(folder, identity, finish, contents);
   };
   await writeCluster(plan, fill, learner, io).catch((error: unknown) => {
@@ -74,12 +77,13 @@ export async function restoreAsCluster(
 }
 
 async function prepareContents(store: Replica, placements: readonly Placement[]): Promise<Filled> {
-  // A learner may apply the first command of a store before the one that creates it.
+  // Drop the logs of stores that are not on the list of stores yet: a learner may apply a store's first command before
+  // the command that creates the store.
   const last = store.view(STORES_LOG, lastStoreIn);
   for (const log of [...store.names()]) if ((storeNumber(log) ?? 0) > last) store.end(log);
   const ends = new Map([...store.logs()].map(({ log, next: end }) => [log, end]));
   const hasLimits = ends.has(RETENTION_LOG);
-  // In place: this lowers the limits that lie above the ends of their logs.
+  // Copy the retention log onto itself, which lowers each retention limit that lies above the end of its log.
   if (hasLimits) await copyRows({ store, ends }, store, RETENTION_LOG);
   const placed = placeStores(listStores(store), placements);
   return { ends, ended: hasLimits ? [...store.tombstones()] : [], relisted: undefined, placed };

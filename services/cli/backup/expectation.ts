@@ -1,4 +1,4 @@
-/** `synodctl backup expect` and `forget`: whether the lack of a working backup is a fault of the cluster. */
+/** `synodctl backup expect` and `backup forget`: record whether status and alerts should warn when no backup works. */
 import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { executeBytes } from '../commands/machine.ts';

@@ -1,4 +1,4 @@
-/** One store of a backup, installed into a running cluster as `snapshot restore` installs a file. */
+/** Restores one store from a backup into a running cluster, in the same way as `snapshot restore` installs a file. */
 import { Readable } from 'node:stream';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isoTime } from '../../../shared/backup/catalog.ts';
@@ -24,7 +24,7 @@ import { placeNew } from '../store/groups.ts';
 import { storeContextOf } from '../store/place.ts';
 
 interface Options extends CommonOptions {
-  /** Of the store that is written. */
+  /** The name of the store to restore into. */
   readonly name: string;
   readonly replace?: boolean;
 }
@@ -36,7 +36,7 @@ export async function restoreAsStore(
   io: Io,
 ): Promise<number> {
   const context = await contextOf(options, io);
-  // Before the replay, which may take minutes: a wrong address shows at once.
+  // Contact the cluster before the replay, which may take minutes, so that a wrong address is reported immediately.
   await withClient(context, ['learner'], (client) => listedBy(client));
   return withStoreAt(catalog, question, async (found, log, entry, group) => {
     const reached = question.point === 'newest' ? undefined : (await reachedRevisions(catalog, io.signal)).get(log);
@@ -55,15 +55,20 @@ export async function restoreAsStore(
   });
 }
 
-/** The store goes on above `reached`. */
+/**
+ * Yields the store's records with the origin's revision set to `reached`, so that the restored store continues above
+ * that revision.
+ */
 function* recordsOf(found: StoreAt, reached: number): Generator<Recorded> {
   for (const record of found.records())
     yield record.$case === 'origin' ? { ...record, value: { ...record.value, revision: BigInt(reached) } } : record;
 }
 
 /**
- * If there is no store of that name, it is created like the source: with its limits, its owner and authority, and in its group if the cluster
- * has that. One that exists keeps its own. `source` is undefined if the store was not on the list at the point that is restored.
+ * Returns the URLs of the store called `name`. A missing store is created with the limits, owner and certificate
+ * authority of `source`, and in `group` if the cluster has that group. An existing store keeps its own settings.
+ *
+ * `source` is undefined if the backed-up store was not on the list of stores at the restored point.
  */
 async function findOrCreateStore(
   name: string,

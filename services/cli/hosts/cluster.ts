@@ -1,4 +1,6 @@
-/** A cluster as the commands for hosts see it: the members that run, and the directory that has their settings and keys. */
+/**
+ * Opens a cluster for the `host` commands: its running members, and the cluster directory with their settings and keys.
+ */
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -22,7 +24,10 @@ export interface Cluster {
   readonly acceptors: Acceptors;
 }
 
-/** A directory also says where its cluster is, so variables that the shell has from another cluster cannot send the change there. */
+/**
+ * With `--dir`, the endpoints and credentials come from the cluster directory instead of the environment. Shell
+ * variables left over from another cluster therefore cannot send the change to that cluster.
+ */
 export async function openCluster(options: ClusterOptions, io: Io): Promise<Cluster> {
   const directory = options.dir === undefined ? undefined : new ClusterDirectory(options.dir);
   const context = await contextOf(

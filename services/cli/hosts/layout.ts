@@ -1,4 +1,4 @@
-/** Which members a cluster has where, and which losses that layout survives while all of them run. */
+/** The layout of a cluster (which members run where), and the failures that it survives when all members are up. */
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { groupOf } from '../../../shared/membership/groups.ts';
@@ -15,18 +15,18 @@ import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quoru
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 
 export interface Layout {
-  /** The address of a member that is found by DNS is empty. */
+  /** A member that is discovered through DNS has an empty address. */
   readonly members: readonly Member[];
-  /** The setting of the quorum system. */
+  /** The quorum system, in the form of the setting `quorum`. */
   readonly quorum: string;
 }
 
 export interface Survival {
   readonly acceptors: number;
   readonly learners: number;
-  /** How many machines may be lost, whichever they are. */
+  /** The number of machines that can fail together, whichever machines they are. */
   readonly machines: number;
-  /** The zones of which any one may be lost. */
+  /** The zones whose loss the cluster survives, one zone at a time. */
   readonly zones: readonly string[];
   readonly warning: string | undefined;
 }
@@ -46,13 +46,16 @@ export function idsIn(members: readonly Member[], role: Member['role']): number[
   return members.flatMap((member) => (member.role === role ? member.id : [])).sort((a, b) => a - b);
 }
 
-/** The group of the learner among a host's members. A witness has none. */
+/** Returns the group of the learner among one host's members, or undefined for a witness, which runs no learner. */
 export function findGroup(members: readonly Member[]): string | undefined {
   const learner = members.find(({ role }) => role === 'learner');
   return learner && groupOf(learner);
 }
 
-/** Throws FAILED_PRECONDITION if no cluster could run in the new layout. */
+/**
+ * Returns the layout after a change. Throws FAILED_PRECONDITION if it would have too few or too many acceptors, or no
+ * member of some role.
+ */
 export function changeLayout(
   before: Layout,
   {
@@ -74,13 +77,16 @@ export function changeLayout(
   return { members, quorum };
 }
 
-/** Throws INVALID_ARGUMENT if the quorum system does not fit the acceptors. */
+/**
+ * Computes the failures that a layout survives. Throws INVALID_ARGUMENT if the quorum system does not fit the
+ * acceptors.
+ */
 export function judgeLayout({ members, quorum: setting }: Layout): Survival {
   const [acceptor = [], proposer = [], learner = []] = ROLES.map((role) => idsIn(members, role));
   const quorum = quorumSystem(setting, acceptor);
   const add = members.map(({ role, id, address, zone = '' }) => ({ role, id, address, zone, isPinned: false }));
   const list = applyChange(NO_MEMBERS, { add });
-  // Only the learners of one group hold a store, so the cluster survives no more than its smallest group does.
+  // A store is replicated only on the learners of one group, so the smallest group limits how many machines may fail.
   const groups = Array.from(
     Map.groupBy(
       members.filter(({ role }) => role === 'learner'),

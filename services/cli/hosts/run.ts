@@ -1,4 +1,7 @@
-/** What `host add`, `host replace`, `host remove` and `zone lost` share: the plan, the question, and the cluster directory before and after the steps. */
+/**
+ * The common part of `host add`, `host replace`, `host remove` and `zone lost`: prints the plan, asks for confirmation,
+ * and updates the cluster directory before and after the steps in steps.ts.
+ */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_GROUP } from '../../../shared/membership/groups.ts';
 import { addMembers, removeMembers } from '../../../shared/ops/directory/changes.ts';
@@ -62,7 +65,7 @@ export async function changeHosts(
   if (directory !== undefined) reportStarts(directory, change, report);
   if (options.wait === false) return OK;
   try {
-    // The directory now also has the addresses of the new members.
+    // Open the cluster again, because the directory now also lists the addresses of the new members.
     await new Steps(await openCluster(options, io), change, report).run();
   } catch (error) {
     const why = io.signal.aborted ? 'interrupted' : messageOf(error);

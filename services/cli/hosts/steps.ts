@@ -1,7 +1,7 @@
 /**
- * Carries a change of hosts out, in an order that never leaves the cluster weaker than it is before or after: new members join and catch
- * up, old proposers and learners leave, and then the acceptors change in one step. Each step first looks at what is done, so the same
- * command goes on after a crash.
+ * Carries out a change of hosts in an order that never makes the cluster less fault-tolerant than it is before or after
+ * the change: new members join and catch up, old proposers and learners leave, and then the acceptors change in one
+ * step. Each step first checks what is already done, so running the same command again resumes an interrupted change.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
@@ -21,18 +21,24 @@ import { idsIn, readLayout } from './layout.ts';
 export interface HostChange {
   readonly add: readonly Member[];
   readonly remove: readonly Member[];
-  /** The acceptors that come back on empty disks, under their ids. */
+  /** The members that keep their ids but restart on empty disks. */
   readonly renew: readonly Member[];
   readonly quorum: string | undefined;
-  /** The members that leave are gone already, so it is enough that one learner that stays has each value. */
+  /**
+   * True if the members to remove are already lost. Their removal then requires only that one remaining learner has
+   * each value.
+   */
   readonly isLost: boolean;
   readonly force: boolean;
 }
 
-/** Reports that a step is done, or what it waits for. */
+/** Prints a progress line: a step has finished, or is waiting for something. */
 export type Report = (stage: string, text: string) => void;
 
-/** Learners that have just connected or caught up need a moment to report what they hold, so a refused removal is tried this often. */
+/**
+ * Maximum number of attempts to remove members. A removal can be refused at first, because learners that have just
+ * connected or caught up need a moment to report which slots they have stored.
+ */
 const REMOVAL_TRIES = 15;
 
 export class Steps {
@@ -104,7 +110,8 @@ export class Steps {
       (quorum ?? present.quorum) !== present.quorum;
     if (isNew) await changeAcceptors(wanted, { force }, context);
     else await acceptors.done(present);
-    // Once all first acceptors are gone, a role that starts finds the others only through a learner that knows them.
+    // Wait until a learner knows the new configuration. Once all of the original acceptors are gone, a starting role
+    // can find the current ones only by asking such a learner.
     const seen = await acceptors.look();
     const learners = readLayout(seen).members.filter(({ role, address }) => role === 'learner' && address !== '');
     const lacks = (said: Said): string | undefined =>
@@ -113,7 +120,10 @@ export class Steps {
     await this.#waitFor(renew, (said) => (isReady(said) ? undefined : whyNotReady(said)));
   }
 
-  /** Waits until all or any of these members answer, and `whyNot` has nothing against their status. */
+  /**
+   * Polls these members until all of them (or any one, see `which`) answer with a status for which `whyNot` returns
+   * undefined.
+   */
   async #waitFor(
     members: readonly Member[],
     whyNot: (said: Said) => string | undefined,
@@ -145,7 +155,10 @@ export class Steps {
   }
 }
 
-/** Others may believe for minutes that they reach a host that was destroyed, and until then its replacement fails the check `found`. */
+/**
+ * Whether a new member is ready, or fails only the readiness check `found`. That check can fail for minutes on a
+ * replacement host, while other members still consider themselves connected to the destroyed one.
+ */
 function hasCaughtUp(said: Said): boolean {
   return isReady(said) || said.status.process?.failedChecks.join() === 'found';
 }

@@ -1,4 +1,4 @@
-/** What has happened at a source since a revision, with nothing left out. */
+/** Reads the changes of a source store after a given revision, and verifies that none is skipped. */
 import { hasReason } from '../../../shared/base/errors.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
@@ -11,13 +11,16 @@ import { fetchLeaseIds, fetchRevision } from '../store/source.ts';
 
 export interface RevisionRange {
   readonly after: bigint;
-  /** Default: no end. Then the source is waited for, however long it is away. */
+  /** The last revision to read. If undefined, the watch never ends and waits out any outage of the source. */
   readonly upTo?: bigint;
   readonly prevKv?: boolean;
   readonly signal: AbortSignal;
 }
 
-/** In lists of whole revisions. Throws a CompactedError if the source no longer tells all of them. */
+/**
+ * Yields the events of a range in batches of whole revisions. Throws a CompactedError if the source has compacted some
+ * of them.
+ */
 export async function* followChanges(
   source: StoreClient,
   range: RevisionRange,
@@ -28,14 +31,16 @@ export async function* followChanges(
       for await (const events of watchWithoutGaps(source, { ...range, after })) {
         const last = events.at(-1);
         if (last !== undefined) after = revisionIn(last);
-        // A watch that is refused gives no list at all.
+        // A refused watch yields no batch, so this watch was accepted. A later refusal may again be due to an expired
+        // token.
         mayBeToken = true;
         yield events;
       }
       return;
     } catch (error) {
       if (!mayBeToken || !hasReason(error, 'permission-denied')) throw error;
-      // That is what etcd 3.4 says to a watch whose token has ended. A read hears the true cause, and logs in again.
+      // etcd 3.4 answers "permission denied" to a watch whose auth token has expired. A read gets the accurate error,
+      // which makes the client log in again; then the watch is retried once.
       await fetchRevision(source);
     }
 }
@@ -46,12 +51,13 @@ async function* watchWithoutGaps(
 ): AsyncGenerator<Event[], void, undefined> {
   if (after === upTo) return;
   let last = after;
-  // Not from the next one: at the very revision of a compaction, some versions of etcd keep quiet about deletions.
+  // Watch from `after` instead of `after + 1`: some versions of etcd omit deletions when a watch starts exactly at the
+  // compacted revision.
   const how = { ...options, from: after, lostMsMax: upTo === undefined ? Infinity : source.timeoutMs };
   for await (const all of followRevisions(source, ALL_KEYS, how)) {
     const events = all.filter((each) => revisionIn(each) > after && (upTo === undefined || revisionIn(each) <= upTo));
     for (const event of events) {
-      // Every revision changes some key.
+      // Every revision changes at least one key, so a jump in revisions means that events are missing.
       if (revisionIn(event) > last + 1n) throw new CompactedError(Number(revisionIn(event)));
       last = revisionIn(event);
     }
@@ -64,7 +70,10 @@ export function revisionIn({ kv }: Event): bigint {
   return kv?.modRevision ?? 0n;
 }
 
-/** The first key that a client has changed. Leases end by themselves once their holders are stopped: that is no write. */
+/**
+ * Returns the first key that a client has changed in the range. Deletions caused by an ended lease do not count,
+ * because leases expire on their own once their clients are stopped.
+ */
 export async function findFirstWrite(source: StoreClient, range: RevisionRange): Promise<KeyValue | undefined> {
   if (range.after === range.upTo) return undefined;
   const alive = new Set((await fetchLeaseIds(source)).map(idKey));

@@ -1,4 +1,4 @@
-/** Keeps the staged keys of an install equal to those of a running source. */
+/** Keeps the keys that are staged in an install up to date with a running source store. */
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
 import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -13,11 +13,14 @@ import { followChanges, revisionIn } from './changes.ts';
 import type { RevisionRange } from './changes.ts';
 
 export class MirroredKeys {
-  /** Of the source. The installer has all of this revision. */
+  /** The source's revision up to which all changes have been passed to the installer. */
   revision: bigint;
-  /** How many keys the source had at that revision, by what it has told. */
+  /** The number of keys that the source had at `revision`, computed from its initial count and the events since. */
   count: number;
-  /** Why keys cannot be staged, by their names. They hold up the switch until they are deleted or shortened. */
+  /**
+   * The keys that are too large to stage, each with its error text. The switch is refused until they are deleted or
+   * shortened.
+   */
   readonly refused = new Map<string, string>();
   readonly #source: StoreClient;
   readonly #installer: Installer;
@@ -31,7 +34,10 @@ export class MirroredKeys {
     this.#context = context;
   }
 
-  /** Stages the keys of the first revision. They go as changes, because their leases come only at the switch. */
+  /**
+   * Stages all keys as of the initial revision. They are sent as changes instead of records, because a record must
+   * follow its lease, and leases are copied only at the switch.
+   */
   async copy(): Promise<void> {
     const reportProgress = progressReporter(this.#context);
     const counts = { keys: 0, bytes: 0 };
@@ -50,7 +56,7 @@ export class MirroredKeys {
     }
   }
 
-  /** Stages what has changed since. Its signal ends it between two revisions, so it can be called again. */
+  /** Stages the changes after `revision`. Aborting stops it between two revisions, so a later call can resume. */
   async follow(range: Omit<RevisionRange, 'after'>): Promise<void> {
     for await (const events of followChanges(this.#source, { ...range, after: this.revision })) {
       for (const { type, kv = KeyValue.create() } of events) {
@@ -74,7 +80,7 @@ export class MirroredKeys {
   }
 
   #refuse(key: Uint8Array): void {
-    // At once, while there is time to do something about it.
+    // Report the key immediately, so that the operator can fix it before the switch.
     if (!this.refused.has(nameOf(key))) this.#context.io.err(misfitLine(tooLarge(key)));
     this.refused.set(nameOf(key), tooLarge(key));
   }

@@ -1,6 +1,7 @@
 /**
- * Finds clients that still hold leases at the source. A renewal is no write, so no watch shows it. After a switch the
- * copy of such a lease would expire, and a second client would get the lock that the first one still holds at etcd.
+ * Detects clients that still renew leases at the source. A renewal is not a write, so a watch does not show it. After a
+ * switch, the copy of such a lease would expire, and a second client could acquire a lock that the first still holds in
+ * etcd.
  */
 import { idKey } from '../../../shared/base/id-key.ts';
 import { sleep } from '../../../shared/base/retry.ts';
@@ -15,30 +16,31 @@ import { showKey } from '../store/shown.ts';
 import { fetchLeaseIds, LEASES_AT_ONCE } from '../store/source.ts';
 
 /**
- * The switch does not wait for leases that were granted for longer than this, in seconds. Kubernetes gives its events
- * leases of an hour that nobody renews, and all clients are stopped while the switch waits.
+ * The longest TTL, in seconds, of a lease that the switch keeps watching for a renewal. Kubernetes attaches one-hour
+ * leases to its events and never renews them; waiting for those would keep all clients stopped for too long.
  */
 const AWAITED_TTL_MAX = 120;
 /** The source reports whole seconds, so a deadline that has moved by less than this may not have moved at all. */
 const ROUNDING_MS = 2_000;
 const POLL_MS = 1_000;
 
-/** One answer of the source about a lease. */
+/** One LeaseTimeToLive response of the source. */
 interface Reading {
   readonly id: bigint;
-  /** The seconds that were granted, and the whole seconds that are left. */
+  /** The granted TTL and the remaining TTL, in whole seconds. */
   readonly granted: number;
   readonly left: number;
-  /** When the request was sent, and when its answer came. */
+  /** When the request was sent and when its response arrived, by `performance.now()`. */
   readonly sentAt: number;
   readonly receivedAt: number;
-  /** For people: the lease's keys. Undefined if it has none, or if they were not asked for. */
+  /** A description of the lease's keys, for messages. Undefined if it has none, or if they were not requested. */
   readonly keys: string | undefined;
 }
 
 /**
- * Watches the leases that have keys, for at least `quietMs`, and describes those that are renewed meanwhile. Clients
- * renew a lease after a third of its time, or after half of it. So a lease with less than half left is abandoned.
+ * Polls the leases that have keys for at least `quietMs`, and returns a description of each one that is renewed
+ * meanwhile. Clients renew a lease after a third or half of its TTL, so a lease with less than half of its TTL left
+ * counts as abandoned.
  */
 export async function findRenewedLeases(
   source: StoreClient,
@@ -73,7 +75,7 @@ function wasRenewed(first: Reading, latest: Reading): boolean {
   return latest.sentAt + 1_000 * latest.left > first.receivedAt + 1_000 * first.left + ROUNDING_MS;
 }
 
-/** Leaves out the leases that have ended. */
+/** Reads the remaining time of these leases. Leases that have ended are omitted. */
 async function readLeases(source: StoreClient, ids: readonly bigint[], withKeys: boolean): Promise<Reading[]> {
   const readings: Reading[] = [];
   for (let at = 0; at < ids.length; at += LEASES_AT_ONCE) {

@@ -1,6 +1,6 @@
 /**
- * `import --follow`: one install that stays open while the source is in use. Only the switch needs the source's clients
- * to be stopped, and it reads no key that has not changed.
+ * `import --follow`: copies a source that is still in use, by keeping one install open and staging each change. The
+ * source's clients need to be stopped only for the final switch, which does not read unchanged keys again.
  */
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -29,14 +29,17 @@ import { fetchUsers, fetchAuthVersion } from './users.ts';
 import type { Users } from './users.ts';
 
 export interface Mirrored extends Omit<Copied, 'bytes'> {
-  /** The last revision of the source that the store has. */
+  /** The last revision of the source that was copied. */
   readonly sourceRevision: number;
 }
 
-/** How often changes are sent on, and the switch is looked for. */
+/** The interval at which staged changes are flushed and the switch file is checked for. */
 const POLL_MS = 200;
 
-/** If it rejects, the store is as it was, unless the outcome is unknown. */
+/**
+ * Mirrors `source` into `target` until the switch. If this rejects, the target is unchanged, unless the error's outcome
+ * is unknown.
+ */
 export async function mirror(
   source: StoreClient,
   target: StoreClient,
@@ -75,7 +78,10 @@ class Mirror {
     this.#users = users;
   }
 
-  /** Follows the source until a switch finds it quiet. Returns what the staged keys lack to be its whole state. */
+  /**
+   * Follows the source until a switch is requested and the source turns out to be idle. Returns the records that remain
+   * to be installed besides the staged keys: the origin, leases, roles and users.
+   */
   async untilSwitch(): Promise<Recorded[]> {
     const { options, context } = this.#parts;
     const { io, json } = context;
@@ -94,7 +100,10 @@ class Mirror {
     }
   }
 
-  /** After the install, which nothing can undo: so a failure to look at the source once more is only reported. */
+  /**
+   * Builds the result after the install is published, including any writes that reached the source too late. The
+   * install cannot be undone, so a failure of this last check is reported instead of thrown.
+   */
   async completed(copied: Omit<Copied, 'bytes'>): Promise<Mirrored> {
     const { keys } = this.#parts;
     const late = await this.#lateChanges().catch((error: unknown) => [
@@ -138,7 +147,10 @@ class Mirror {
     }
   }
 
-  /** `newest`: the revision of the source, or why it is not known. */
+  /**
+   * Prints how far the mirror is behind. `newest` is the source's current revision, or the error that prevented reading
+   * it.
+   */
   #reportProgress(newest: bigint | string): void {
     const { io, json } = this.#parts.context;
     const revision = Number(this.#parts.keys.revision);
@@ -151,7 +163,10 @@ class Mirror {
     this.#lastReport = { line, at: performance.now() };
   }
 
-  /** Stages the last changes, and returns the rest of the state; or why this is no time to switch. */
+  /**
+   * Stages the last changes and returns the remaining records (origin, leases, roles, users). Returns a message instead
+   * if the switch is not safe now, for example because clients still write to the source.
+   */
   async #trySwitch(): Promise<Recorded[] | string> {
     const { source, keys, options, context } = this.#parts;
     const { signal } = context.io;
@@ -159,7 +174,8 @@ class Mirror {
     await this.#catchUp(asked);
     const renewed = await findRenewedLeases(source, options.quietMs, context);
     if (renewed.length > 0) return `clients still renew leases at the source: ${renewed.join(', ')}`;
-    // Before the last revision is read: a lease that is missing here has lost its keys by then.
+    // Read the leases before the final revision. If a lease has already ended, the deletion of its keys is then
+    // included in that revision.
     const leases = await Array.fromAsync(fetchLeases(source, await fetchLeaseIds(source)));
     this.#users = await fetchUsers(source, context, this.#users);
     const { revision, keys: count } = await fetchOrigin(source);
@@ -200,7 +216,10 @@ function describeWrite({ key, modRevision }: KeyValue): string {
   return `key ${showKey(key)} at revision ${modRevision}`;
 }
 
-/** An outage is no reason to give up what is staged. */
+/**
+ * Returns the message of a transient error and rethrows any other. An outage of the source must not discard what is
+ * already staged.
+ */
 function describeOutage(error: unknown): string {
   if (error instanceof ClientError && mayPass(error)) return error.message;
   throw error;

@@ -1,4 +1,7 @@
-/** How a mirror is told to switch: by a file, which a person and a script can create alike, from wherever it runs. */
+/**
+ * The flags that control the switch of `import --follow`. The switch is requested by creating a file, which a person
+ * and a script can do equally well.
+ */
 import { existsSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
@@ -14,13 +17,16 @@ export interface SwitchOptions {
 
 export interface Switch {
   readonly file: string;
-  /** How long the source must be left alone before its state is installed. */
+  /** How long the source must see no writes or lease renewals before its state is installed. */
   readonly quietMs: number;
 }
 
 const QUIET_MS_MAX = 3_600_000;
 
-/** Undefined without `--follow`. Throws UsageError for what would go wrong only when the clients are stopped. */
+/**
+ * Parses the flags of the switch; returns undefined without `--follow`. An unusable switch file throws a UsageError
+ * now, instead of failing later when the clients are already stopped.
+ */
 export async function parseSwitch({ follow, switchFile, quietTime }: SwitchOptions): Promise<Switch | undefined> {
   if (follow !== true) {
     if ((switchFile ?? quietTime) !== undefined) throw new UsageError('--switch-file and --quiet-time need --follow');

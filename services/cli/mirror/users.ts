@@ -1,6 +1,7 @@
 /**
- * The users and roles of a running source. Only a snapshot has the hashes of their passwords, and it takes as long as
- * the source is large. So one is read ahead, and another at the switch only if something may have changed.
+ * Reads the users and roles of a running source. Password hashes are available only in a full snapshot, which is slow
+ * for a large source. So one snapshot is read at the start, and a second at the switch only if users or roles may have
+ * changed.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,10 +14,12 @@ import { saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { fetchAuthStatus, fetchRolesAndUsers } from '../store/source.ts';
 
 export interface Users {
-  /** Whether login is on. */
+  /** Whether authentication is enabled. */
   readonly auth: boolean;
   readonly records: readonly Recorded[];
-  /** Changes with any user, password or role. Undefined if the source does not tell. */
+  /**
+   * A value that changes whenever a user, password or role changes. Undefined for etcd 3.4, which does not report one.
+   */
   readonly version: string | undefined;
 }
 
@@ -25,7 +28,10 @@ export async function fetchAuthVersion(source: StoreClient): Promise<string | un
   return status && `${status.enabled} ${status.authRevision}`;
 }
 
-/** `known`: what an earlier call has returned. */
+/**
+ * Returns the source's users and roles. `known`, the result of an earlier call, is reused if its version is still
+ * current.
+ */
 export async function fetchUsers(source: StoreClient, { io, json }: StoreContext, known?: Users): Promise<Users> {
   const version = await fetchAuthVersion(source);
   if (version !== undefined && version === known?.version) return known;

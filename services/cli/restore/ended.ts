@@ -1,23 +1,32 @@
-/** The parent's part of a command that reads a learner's folder in a child process (`../child-process.ts`). */
+/**
+ * Waits for a child process that reads a learner's data directory, and cleans up and explains the cause if a signal
+ * kills it.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/process/heap.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { lockLearnerDirectory } from './source.ts';
 
-/** How LMDB ends a process that reads a damaged page. */
+/** The signals with which a process can die when LMDB reads a damaged page. */
 const ENDED_BY_LMDB: ReadonlySet<string> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGFPE', 'SIGILL', 'SIGTRAP']);
 
 interface Work {
-  /** The learners' folders that the child reads. */
+  /** The learners' data directories that the child reads. */
   readonly folders: readonly string[];
-  /** What to do about a damaged page. */
+  /** The advice to print if a page is damaged. */
   readonly remedy: string;
-  /** Removes what the child has made. If that is complete, it stays, and what to call it is returned. */
+  /**
+   * Removes the files that the child has created. If they are already complete, keeps them and returns their name for
+   * the message.
+   */
   readonly undo: (made: readonly string[]) => string | undefined;
 }
 
-/** Resolves to the child's exit code. If a signal ends the child, cleans up after it, and rejects with the reason. One that exits cleans up by itself. */
+/**
+ * Resolves to the child's exit code. If a signal kills the child, removes its partial output and rejects with the
+ * likely cause. A child that exits normally does its own cleanup.
+ */
 export async function superviseChild(child: Promise<Ended>, io: Io, work: Work): Promise<number> {
   const undone = io.undoing?.();
   try {
@@ -27,7 +36,7 @@ export async function superviseChild(child: Promise<Ended>, io: Io, work: Work):
       return end;
     }
     const complete = made.length === 0 ? undefined : work.undo(made);
-    // Taking the lock removes that of the dead child.
+    // Acquiring and releasing the lock removes the stale lock that the dead child left.
     for (const folder of work.folders)
       await lockLearnerDirectory(folder).then(
         (lock) => lock.release(),
@@ -44,7 +53,8 @@ export async function superviseChild(child: Promise<Ended>, io: Io, work: Work):
 
 function explainSignal(signal: string, said: string, { folders, remedy }: Work): SynodError {
   const folder = folders.join(' or ');
-  // Node and LMDB abort with the same signal; only the standard error tells them apart. The child has the heap limit of this process.
+  // Node (out of heap) and LMDB (damaged page) both abort with SIGABRT, so only stderr tells them apart. The child has
+  // the same heap limit as this process.
   if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {
     const mib = Math.round(heapLimit() / 2 ** 20);
     return new SynodError(

@@ -1,6 +1,9 @@
 /**
- * A restore lowers the limits of logs that end below them, so the commands in the log of limits no longer lead to its rows. A learner that
- * applied them again would drop new values. So they are dropped; that is possible only up to a digest, to which no-ops fill the log.
+ * Drops the commands of the retention log during a restore.
+ *
+ * A restore lowers each retention limit that lies above the end of its log, so the retention log's commands no longer
+ * produce its rows. A learner that replayed them would get the old limits back and drop new values. A log can be
+ * trimmed only at a digest checkpoint, so it is first filled with no-ops up to the next one.
  */
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -10,13 +13,16 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import { CHECKPOINT_SPACING } from '../../../shared/replica/digest.ts';
 import { restoreBallot } from './revisions.ts';
 
-/** Where the logs end after `dropLimitCommands`. */
+/** Returns the end slot that each log will have after `dropLimitCommands`. */
 export function endsAfterDropping(ends: ReadonlyMap<string, number>): ReadonlyMap<string, number> {
   const end = ends.get(RETENTION_LOG);
   return end === undefined ? ends : new Map(ends).set(RETENTION_LOG, nextDigest(end));
 }
 
-/** `store` must know the state machine of limits. `ends`: where its logs end now. */
+/**
+ * Pads the retention log to its next checkpoint and trims it there. `store` must have been opened with the retention
+ * state machine. `ends` has the current end slot of each log.
+ */
 export function dropLimitCommands(store: Replica, ends: ReadonlyMap<string, number>): void {
   const [log, first] = [RETENTION_LOG, ends.get(RETENTION_LOG)];
   if (first === undefined) return;

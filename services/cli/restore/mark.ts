@@ -1,11 +1,17 @@
-/** Records in a new cluster that a restore has made it. Its learners then refuse subscribers that resume at a lost slot. */
+/**
+ * Marks a new cluster as restored. Its learners then refuse subscribers that try to resume at a slot that the restore
+ * has lost.
+ */
 import type { ClusterFacts } from '../../../shared/machine/cluster-facts.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { appendCommands } from './revisions.ts';
 
-/** Where the logs end after `markRestored`, which takes one slot to open a session and one for its command. */
+/**
+ * Returns the end slot that each log will have after `markRestored`, which uses one slot to open a session and one for
+ * its command.
+ */
 export function endsAfterMarking(ends: ReadonlyMap<string, number>): ReadonlyMap<string, number> {
   return new Map(ends).set(STORES_LOG, (ends.get(STORES_LOG) ?? 0) + 2);
 }

@@ -1,4 +1,4 @@
-/** What `synodctl cluster restore` is asked to make, checked before anything is read or written. */
+/** Parses and validates the flags of `synodctl cluster restore`, before anything is read or written. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -24,22 +24,25 @@ export interface RestoreOptions {
   readonly json?: boolean;
 }
 
-/** The cluster that is made. */
+/** The cluster that the restore will create. */
 export interface Plan {
   readonly into: string;
   readonly cluster: string;
   readonly configuration: string;
   readonly acceptors: readonly number[];
   readonly quorum: string;
-  /** The new number of the learner; undefined: the one that it had. */
+  /** The learner's id in the new cluster. If undefined, it keeps its old id. */
   readonly learner: number | undefined;
 }
 
 const ID_MAX = 65_535;
-/** A lock in a folder that is else empty is nobody's data: whoever goes on there takes it, or hears that it is held. */
+/**
+ * The name of a directory's lock. A directory that contains only a lock counts as empty: the restore later either
+ * acquires the lock or fails because another process holds it.
+ */
 const LOCK = /^lock\.[0-9a-f]+\.sock$/;
 
-/** Throws UsageError for what cannot be meant, and INVALID_ARGUMENT for a quorum system that is not safe. */
+/** Throws UsageError for a missing or malformed flag, and INVALID_ARGUMENT for an unsafe quorum system. */
 export function parsePlan(options: RestoreOptions): Plan {
   const { into, cluster: given } = options;
   if (into === undefined) throw new UsageError('--into DIR is needed: the folder for the data of the new cluster');
@@ -67,7 +70,7 @@ export function parsePlan(options: RestoreOptions): Plan {
   };
 }
 
-/** `3` or `1,2,5`. */
+/** Parses `--acceptors`: either a count (`3`) or a list of ids (`1,2,5`). */
 function parseAcceptorIds(given: string): readonly number[] {
   const ids = given.includes(',')
     ? given.split(',').map((part) => parseNumber(part.trim(), '--acceptors', 1, ID_MAX))
@@ -80,7 +83,7 @@ function parseAcceptorIds(given: string): readonly number[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-/** The folders of the new cluster's members. */
+/** Returns the data directories of the new cluster's acceptors and learner. */
 export function memberDirectories({ into, acceptors }: Plan, learner: number) {
   return {
     acceptors: new Map(acceptors.map((id) => [id, join(into, `acceptor-${id}`)] as const)),
@@ -88,7 +91,10 @@ export function memberDirectories({ into, acceptors }: Plan, learner: number) {
   };
 }
 
-/** Throws FAILED_PRECONDITION where something is in the way: nothing that exists is ever written over. */
+/**
+ * Throws FAILED_PRECONDITION unless the target directories are missing or empty. A restore never overwrites existing
+ * files.
+ */
 export function requireEmpty(plan: Plan, learner: number): void {
   const { acceptors, learner: learnerFolder } = memberDirectories(plan, learner);
   const folders = [...acceptors.values(), learnerFolder];

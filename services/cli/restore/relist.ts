@@ -1,6 +1,7 @@
 /**
- * A new list of stores, for a learner whose list is damaged. The logs say which stores there are, because learners end the log of a store
- * that is missing from the list. The sound rows of the old list only add limits, and keep private stores private.
+ * Rebuilds the list of stores for a learner whose list is damaged (`--relist-stores`). The existing logs show which
+ * stores there are, because learners remove the log of any store that is not on the list. Intact rows of the old list
+ * contribute only the stores' settings, such as limits and privacy.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
@@ -27,12 +28,18 @@ import { storeNumber } from '../../../shared/kv/log.ts';
 import { settingsOf } from './stores.ts';
 import { appendCommands } from './revisions.ts';
 
-/** `isKnown` is false if the old entry of a store is lost, so that nobody can tell whether the store was private. */
+/**
+ * The rebuilt list. `isKnown` is false if a store's old entry is lost, in which case it is unknown whether the store
+ * was private.
+ */
 export type Relisted = readonly (Omit<StoreEntry, 'from'> & { readonly isKnown: boolean })[];
 
 export const RELIST = 'make a new list of the stores: --relist-stores';
 
-/** The entries of a damaged list whose own rows are sound. The caller holds the folder's lock. */
+/**
+ * Returns the entries of a damaged list of stores whose rows are still intact. The caller must hold the directory's
+ * lock.
+ */
 export async function readSoundEntries(folder: string): Promise<StoreEntry[]> {
   const disk = keepingOwner(folder, () => new OfflineDisk(folder, false));
   try {
@@ -49,7 +56,10 @@ export async function readSoundEntries(folder: string): Promise<StoreEntry[]> {
   }
 }
 
-/** The created stores among these logs, in the order of their creation. Each gets the port of its number, if there is one. */
+/**
+ * Builds a list entry for each store among these logs, except the default store, in order of creation. Each gets the
+ * port that corresponds to its number, or the lowest free port if that is out of range.
+ */
 export function relisted(logs: Iterable<string>, sound: readonly StoreEntry[]): Relisted {
   const taken = new Set<number>();
   return [...logs]
@@ -60,7 +70,7 @@ export function relisted(logs: Iterable<string>, sound: readonly StoreEntry[]): 
       const port = portOf(number) <= PORT_OFFSET_MAX ? portOf(number) : lowestFreePort(taken);
       taken.add(port);
       const old = sound.find((each) => each.number === number);
-      // The certificates of tenants name their store.
+      // A private store keeps its name, because the certificates of its tenants contain that name.
       const name =
         old !== undefined && isPrivate(old) ? old.name : unusedName(`store-${number}`, sound.filter(isPrivate));
       return { name, number, port, ...(old && settingsOf(old)), isKnown: old !== undefined };
@@ -72,8 +82,9 @@ function unusedName(name: string, taken: readonly Pick<StoreEntry, 'name'>[]): s
 }
 
 /**
- * The names and revisions of deleted stores went with the old list. So one more store comes and goes nameless, and all later
- * ones begin above any revision that those can have reached.
+ * Returns the commands that recreate the list. The old list also recorded the last revisions of deleted stores, and
+ * those are lost. So a placeholder store is created and deleted at a high revision, which makes all future stores start
+ * above any revision that a deleted store can have reached.
  */
 function commandsFor(list: Relisted): StoresCommand[] {
   const deleted = unusedName('deleted', list);
@@ -90,7 +101,7 @@ function commandsFor(list: Relisted): StoresCommand[] {
   ];
 }
 
-/** Where the logs end after `writeList`. */
+/** Returns the end slot that each log will have after `writeList`. */
 export function endsWithList(
   ends: ReadonlyMap<string, number>,
   list: Relisted | undefined,
@@ -98,7 +109,10 @@ export function endsWithList(
   return list === undefined ? ends : new Map(ends).set(STORES_LOG, 1 + commandsFor(list).length);
 }
 
-/** `store` must know the state machine of the list, and not have its log yet. */
+/**
+ * Writes the rebuilt list. `store` must have been opened with the list's state machine, and must not contain the list's
+ * log yet.
+ */
 export function writeList(store: Replica, list: Relisted | undefined): void {
   if (list === undefined) return;
   const commands = commandsFor(list);

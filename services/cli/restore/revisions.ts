@@ -1,6 +1,7 @@
 /**
- * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store takes the last step of an
- * install (`shared/kv/install.ts`), in two more entries of its log.
+ * Makes each restored store skip ahead in its revisions. The old cluster may have handed out revisions, which clients
+ * use as fencing tokens, that the restored learner never received. So two entries are appended to each store's log to
+ * run the last step of an install (`shared/kv/install.ts`).
  */
 import { randomBytes } from 'node:crypto';
 import { encodeCommand, encodeRequest } from '../../../shared/kv/command.ts';
@@ -15,17 +16,20 @@ import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 
-/** One opens a session, the other holds the command. */
+/** The entries that `skipRevisions` appends to a log: one opens a session, and one holds the command. */
 const ENTRIES = 2;
-/** A restore waits for a save when this much is unsaved. */
+/** A restore pauses to save the replica whenever this many bytes are unsaved. */
 export const UNSAVED_BYTES = 16 * 1024 * 1024;
 
-/** Where the logs end after `skipRevisions`. */
+/** Returns the end slot that each log will have after `skipRevisions`. */
 export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string, number> {
   return new Map([...ends].map(([log, end]) => [log, isStoreLog(log) ? end + ENTRIES : end]));
 }
 
-/** `ends` says where the logs end now. For `reached`, see `Filled`. */
+/**
+ * Raises the revision of every store. `ends` has the current end slot of each log. `reached` has, by log, a later
+ * revision that the store is known to have reached, and must now exceed.
+ */
 export async function skipRevisions(
   store: Replica,
   ends: ReadonlyMap<string, number>,
@@ -39,7 +43,8 @@ export async function skipRevisions(
       ...(later === undefined ? [] : [encodeRequest({ request: { $case: 'begin', value: BigInt(later) } })]),
       encodeRequest({ request: { $case: 'skipRevisions', value: {} } }),
     ];
-    // If the store is of an earlier release, this command converts it, and so writes more than may fit into memory.
+    // Save along the way: for a store written by an earlier release, this command also converts the store, which can
+    // write more than fits in memory.
     for (const _pause of appending(store, log, first, [encodeCommand({ unixMs: BigInt(Date.now()) }, requests)]))
       if (store.unsavedBytes >= UNSAVED_BYTES) await store.save();
     if (store.storeRevision(log) <= revision)
@@ -47,7 +52,10 @@ export async function skipRevisions(
   }
 }
 
-/** For entries that a restore adds. No proposer ever uses it. */
+/**
+ * Returns a ballot for the entries that a restore appends. Its random incarnation differs from that of every real
+ * proposer.
+ */
 export function restoreBallot(): Ballot {
   return { round: 1, proposer: 1, incarnation: randomBytes(8).toString('hex'), kind: CLASSIC };
 }

@@ -1,7 +1,9 @@
 /**
- * What is intact of a damaged store, as the records of a snapshot. A key is taken from its newest event. If that one is damaged, an
- * older one would be outdated, so the key is left out. The damaged row usually still shows which key that is, in two ways: by the
- * name in it, and by the event that it replaced.
+ * Extracts the intact data of a damaged store as snapshot records.
+ *
+ * Each key is taken from its newest event. If that event is damaged, the key is omitted, because an older event would
+ * give a stale value. A damaged row can usually still be attributed to its key in two ways: by the key name inside it,
+ * and by its link to the event that it replaced.
  */
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -29,15 +31,18 @@ import { showKey } from '../store/shown.ts';
 import { DAMAGED_ROW, Salvaged } from './salvaged.ts';
 
 interface FoundRow {
-  /** The whole key, and the key within the store. */
+  /** `stored` is the row's full key in LMDB; `key` is the same without the prefix of the store's log. */
   readonly stored: Uint8Array;
   readonly key: Uint8Array;
-  /** It may be wrong unless the row has a checksum. */
+  /** The row's content. It cannot be trusted if `checksum` is undefined, which marks a damaged row. */
   readonly value: Uint8Array;
   readonly checksum: number | undefined;
 }
 
-/** What a damaged event seems to say. */
+/**
+ * An event whose row fails its checksum. `claim` has the key and the previous event that the row appears to name, if it
+ * can be decoded.
+ */
 interface DamagedEvent extends Place {
   readonly claim: { readonly key: string; readonly before: Place } | undefined;
 }
@@ -46,12 +51,14 @@ const UNKNOWN_KEY = 'its key cannot be told, so one key that was last changed be
 
 export class Salvage extends Salvaged {
   readonly #live: Generation;
-  /** The damaged events that no intact one has replaced, by their places. */
+  /** The damaged events that no later intact event has replaced, by their position in the history. */
   readonly #damagedEvents = new Map<string, DamagedEvent>();
-  /** Intact events that a lookup misses, because a damaged key misleads the search. */
+  /** Intact events that a lookup by key does not find, because a damaged key misdirects the B-tree search. */
   readonly #unreachable = new Map<string, Event>();
 
-  /** It reads the whole file, because a search would end at a key that has changed, and miss the intact rows behind it. */
+  /**
+   * Scans the whole data file. A range search could stop early at a corrupted key and miss the intact rows after it.
+   */
   constructor(disk: OfflineDisk, log: Progress) {
     super();
     const head = findHead(rowsOf(disk, log));
@@ -62,7 +69,7 @@ export class Salvage extends Salvaged {
       const { key, value, checksum } = row;
       const isLive = generationIn(key) === head.generation;
       const place = isLive && kindIn(key) === KIND.event ? placeIn(key) : undefined;
-      // A command that had not ended may have left these.
+      // Skip events above the saved revision: they were left by a command that had not finished.
       if (checksum !== undefined && place !== undefined && place.revision > head.revision) continue;
       if (checksum === undefined) this.damagedRows++;
       else sum.countChecksum(checksum, 1);
@@ -82,7 +89,7 @@ export class Salvage extends Salvaged {
     yield { $case: 'origin', value: { revision: BigInt(this.revision), auth: this.auth ?? true } };
     for (const { id, ttl } of leases.all()) {
       this.saved.leases++;
-      // A restore gives every lease its whole time anyway.
+      // The remaining TTL does not matter, because a restore resets every lease to its granted TTL.
       yield { $case: 'lease', value: { id, grantedTtl: BigInt(ttl), ttl: BigInt(ttl) } };
     }
     for (const name of users.names('role')) {
@@ -101,7 +108,7 @@ export class Salvage extends Salvaged {
     const outdated = this.#skipOutdated(newest);
     for (const [key, state] of newest) {
       if (state.version === 0 || outdated.has(key)) continue;
-      // Without its lease, the key would never end.
+      // Skip a key whose lease is lost, because the key would never expire.
       if (state.lease !== 0n && !leases.has(state.lease)) {
         this.skip('key', showKey(keyToBytes(key)), `its lease ${leaseText(state.lease)} is lost`);
         continue;
@@ -117,7 +124,7 @@ export class Salvage extends Salvaged {
   #addEvent(disk: OfflineDisk, { stored, key, value, checksum }: FoundRow, place: Place, head: Head): void {
     if (checksum === undefined) {
       this.#damagedEvents.set(nameOf(place), { ...place, claim: decodeClaim(place, value) });
-      // The revision in its key may be what is damaged.
+      // The revision in a damaged row's key may itself be corrupted, so trust it only if it is the next one.
       if (place.revision === this.revision + 1) this.revision++;
       return;
     }
@@ -129,7 +136,10 @@ export class Salvage extends Salvaged {
     if (disk.get(stored) === undefined) this.#unreachable.set(nameOf(place), event);
   }
 
-  /** Every revision since the last compaction has at least one event. */
+  /**
+   * Reports the revisions before `next` that have no event. Every revision since the last compaction has at least one,
+   * so a gap means lost changes.
+   */
   #noteGap(next: number, { compacted }: Head): void {
     const first = Math.max(this.revision, compacted) + 1;
     if (first < next)
@@ -143,7 +153,7 @@ export class Salvage extends Salvaged {
     if (kindIn(key) === KIND.leases) this.skip('lease', 'ids unknown', 'a row of up to 64 leases is damaged');
   }
 
-  /** Reports and returns the keys whose newest event may be a damaged one. */
+  /** Reports as skipped, and returns, the keys whose newest event may be one of the damaged events. */
   #skipOutdated(newest: readonly (readonly [string, KeyState])[]): Set<string> {
     const replaced = new Set(Array.from(this.#damagedEvents.values(), ({ claim }) => claim && nameOf(claim.before)));
     const keyAt = new Map(
@@ -177,7 +187,10 @@ function* rowsOf(disk: OfflineDisk, { number }: Progress): Iterable<FoundRow> {
     }
 }
 
-/** The head says which generation is live. Without it, that is known only if there is just one, and all its events count. */
+/**
+ * Returns the store's head row, which names the live generation. If the head is damaged and the rows have only one
+ * generation, returns a substitute under which all its events count. With several generations, throws DATA_LOSS.
+ */
 function findHead(rows: Iterable<FoundRow>): Head {
   const generations = new Set<number>();
   for (const { key, value, checksum } of rows) {

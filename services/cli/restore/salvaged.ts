@@ -1,4 +1,4 @@
-/** What a salvage finds, whichever layout the store has. */
+/** The result of salvaging a damaged store, common to the current and the old storage layout. */
 import { decodeText } from '../../../shared/base/text.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { ROOT } from '../../../shared/kv/users.ts';
@@ -11,29 +11,35 @@ export interface Skipped {
   readonly why: string;
 }
 
-/** The checksum covers the name too. */
+/**
+ * The reason for skipping a damaged row. Its checksum also covers its key, so the reported name may be the corrupted
+ * part.
+ */
 export const DAMAGED_ROW = 'its row is damaged, and perhaps this name';
 
 export abstract class Salvaged {
-  /** These two are complete once all `records` are read. */
+  /** `skipped` and `saved` are complete only after `records()` has been read to its end. */
   readonly skipped: Skipped[] = [];
   readonly saved = { keys: 0, leases: 0, roles: 0, users: 0 };
-  /** Of keys, history and all else that is the state of the store. */
+  /** The number of the store's rows, of any kind, that fail their checksum. */
   damagedRows = 0;
-  /** Whether the intact rows have the fingerprint that was saved with them, so that none is missing or outdated. */
+  /** True if the intact rows add up to the fingerprint saved with them, which means that no row is missing or stale. */
   isWhole = false;
   revision = 1;
-  /** Whether users had to log in; null if that may be lost. */
+  /** Whether authentication was enabled; null if the row that records it may be lost. */
   auth: boolean | null = null;
 
-  /** In the order of a snapshot. Call it once. */
+  /** Yields the salvaged records in snapshot order. Call it only once. */
   abstract records(): Generator<Recorded, void, undefined>;
 
   protected skip(kind: Skipped['kind'], name: string, why: string): void {
     this.skipped.push({ kind, name, why });
   }
 
-  /** A role that is added later under the name of a lost one may have other permissions, so the user loses it. */
+  /**
+   * Returns the user without the roles that are lost. A role created later under the same name could have different
+   * permissions, and the user must not get those.
+   */
   protected withSoundRoles(user: User, isSound: (role: string) => boolean): User {
     const lost = user.roles.filter((role) => role !== ROOT && !isSound(role));
     for (const role of lost)

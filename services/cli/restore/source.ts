@@ -1,4 +1,7 @@
-/** The learners' folders that a cluster is restored from, one for each group: read, held, and never changed. */
+/**
+ * Opens the data directories that a cluster is restored from, one learner's for each group. They are locked and read,
+ * but never modified.
+ */
 import { existsSync, statSync } from 'node:fs';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -23,25 +26,28 @@ import type { RestoreOptions } from './plan.ts';
 import { readSoundEntries, relisted } from './relist.ts';
 import type { Relisted } from './relist.ts';
 
-/** `#7` stands for a log whose name cannot be read. */
+/** Matches names such as `#7`, with which `--without` refers by number to a log whose name is unreadable. */
 const UNNAMED = /^#\d+$/;
 
 export interface Source {
-  /** The replica of the first folder, which gives all logs but those of stores. */
+  /** The replica in the first directory. All logs except those of stores are taken from it. */
   readonly store: Replica;
-  /** The replica from which a log is taken. For a store, it is the one that has most of it. */
+  /** Returns the replica to take a log from. For a store, that is the replica with the most slots of its log. */
   readonly holderOf: (log: string) => Replica;
-  /** Every log with its end: all slots below are applied at its holder. */
+  /** The end slot of each log: the replica that `holderOf` returns has applied all slots below it. */
   readonly ends: ReadonlyMap<string, number>;
   /** The tombstones of logs that were ended. */
   readonly ended: readonly string[];
-  /** Logs whose digests differed from those of other learners, and at which slot. */
+  /** The logs whose digests differed from those of other learners, each with the slot of the mismatch. */
   readonly disputed: readonly Disputed[];
-  /** The stores of a new list, if one takes the place of the learner's. */
+  /** The rebuilt list of stores, if one replaces the learner's own list. */
   readonly relisted: Relisted | undefined;
   /** The stores outside the default group. */
   readonly placed: readonly PlacedStore[];
-  /** The stores whose groups gave no folder. Only a learner of its group can tell that a store is empty, or how far it got. */
+  /**
+   * The stores in groups for which no directory was given. Only a learner of a store's group knows whether the store is
+   * empty, and what its last revision is.
+   */
   readonly uncovered: readonly PlacedStore[];
   readonly close: () => Promise<void>;
 }
@@ -52,12 +58,15 @@ interface Opened {
   readonly disputed: readonly Disputed[];
 }
 
-/** The argument of `cluster restore`: a folder, or several with commas between them. */
+/** Splits the argument of `cluster restore` at commas, unless the whole argument is an existing path. */
 export function parseDirectories(given: string): string[] {
   return existsSync(given) ? [given] : [...new Set(given.split(','))];
 }
 
-/** Rejects with FAILED_PRECONDITION while a learner runs, NOT_FOUND and DATA_LOSS as the store says. */
+/**
+ * Locks and opens the directories. Rejects with FAILED_PRECONDITION if a learner is running in one, and with NOT_FOUND
+ * or DATA_LOSS if its replica is missing or damaged.
+ */
 export async function openSource(folders: readonly string[], options: RestoreOptions): Promise<Source> {
   const { without: given = [], relistStores: relists = false } = options;
   const without = [...given, ...(relists ? [STORES_LOG] : [])];
@@ -69,7 +78,7 @@ export async function openSource(folders: readonly string[], options: RestoreOpt
       stack.adopt(await lockLearnerDirectory(folder), (lock) => lock.release());
       const disputed = disputedIn(folder);
       if (relists && !given.includes(STORES_LOG)) sound.push(...(await readSoundEntries(folder)));
-      // Each replica numbers its logs in its own way, so `#7` can only mean a log of the first.
+      // Each replica numbers its logs differently, so a name such as `#7` applies only to the first directory.
       const leftOut = all.length === 0 ? without : without.filter((log) => !UNNAMED.test(log));
       all.push({ folder, disputed, store: stack.adopt(await readReplica(folder, leftOut), (each) => each.close()) });
     }
@@ -82,14 +91,16 @@ export async function openSource(folders: readonly string[], options: RestoreOpt
     );
     const [list] = all.flatMap((each) => each.store.known.members() ?? []).sort((a, b) => b.number - a.number);
     const placements = list?.placements ?? [];
-    // A new list must not drop a store merely because its group gave no folder.
+    // Include stores that are known only from placements or the old list. A rebuilt list must not drop a store just
+    // because no directory of its group was given.
     const logs = new Set([
       ...ends.keys(),
       ...[...placements.map(({ log }) => log), ...sound.map(({ number }) => storeLog(number))].filter(
         (log) => !without.includes(log) && !store.isEnded(log),
       ),
     ]);
-    // An empty list replaces one that is only left out, so that later stores begin at the revision of the present time.
+    // If the list of stores is excluded with `--without` and not rebuilt, write an empty list in its place. That makes
+    // future stores start at a revision derived from the current time.
     const newList = without.includes(STORES_LOG) ? relisted(relists ? logs : [], sound) : undefined;
     const stores = newList === undefined ? listStores(store) : [DEFAULT_STORE, ...newList];
     requireKnown(all, stores, given);
@@ -121,7 +132,7 @@ function findHolders(
   const holders = new Map<string, { from: Opened; held: number }>();
   for (const from of all)
     for (const { log, held } of from.store.logs()) {
-      // The learner may have stopped before it removed a log that was ended.
+      // Skip ended logs: the learner may have stopped before it removed their rows.
       const isWanted =
         (from === first || isStoreLog(log)) && !without.includes(asLeftOut(log)) && !first.store.isEnded(log);
       if (isWanted && held > (holders.get(log)?.held ?? 0)) holders.set(log, { from, held });
@@ -129,7 +140,10 @@ function findHolders(
   return holders;
 }
 
-/** The group of the learner that had this replica. Undefined if there are several groups, and its identity is lost. */
+/**
+ * Returns the group of the learner that owned this replica. Undefined if the cluster has several groups and the
+ * replica's identity is lost.
+ */
 function findGroup({ identity, known }: Replica): string | undefined {
   const list = known.members();
   if (list === undefined || listGroups(list).every((group) => group === DEFAULT_GROUP)) return DEFAULT_GROUP;
@@ -144,14 +158,17 @@ function requireOneCluster(first: Opened, all: readonly Opened[]): void {
     );
 }
 
-/** Keeps the learner from starting while its folder is read. */
+/**
+ * Validates a learner's data directory and locks it, so that the learner cannot start while the directory is being
+ * read.
+ */
 export async function lockLearnerDirectory(folder: string): ReturnType<typeof lockToRead> {
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw new UsageError(
       `${folder} is not a folder: give the data directory of a stopped learner, such as data/learner-1`,
     );
   requireComplete(folder);
-  // Before the lock, which would leave a trace in a folder that is none of ours.
+  // Check before locking, because the lock would create a file in a directory that may not belong to Synod.
   requireReplicaIn(folder);
   return lockToRead(folder);
 }
@@ -167,7 +184,10 @@ export function disputedIn(folder: string): Disputed[] {
   }
 }
 
-/** With a mistyped name, the log that was meant would be restored. */
+/**
+ * Throws UsageError if `--without` names an unknown log. Otherwise a typo would silently restore the log that the
+ * operator meant to exclude.
+ */
 function requireKnown(all: readonly Opened[], stores: readonly NamedStore[], without: readonly string[]): void {
   const logs = all.flatMap(({ store }) => [
     ...store.logs(),

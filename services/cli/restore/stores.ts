@@ -1,4 +1,7 @@
-/** What a restore keeps of a store beside its log: its limits, its privacy and its group (R19). */
+/**
+ * The properties of a store that a restore preserves besides its log: its limits, its privacy and its group of learners
+ * (R19).
+ */
 import { storeLog } from '../../../shared/kv/log.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -18,14 +21,20 @@ export interface PlacedStore {
 
 type Settings = StoreLimits & StorePrivacy;
 
-/** The result has every field, so the compiler notices a new setting that restores would drop. */
+/**
+ * Extracts the settings of a store. The return type requires every field, so adding a setting without copying it here
+ * is a compile error.
+ */
 export function settingsOf({ quota, keepMs, keepRevisions, rate, owner, ca }: Settings): {
   [Field in keyof Required<Settings>]: Settings[Field];
 } {
   return { quota, keepMs, keepRevisions, rate, owner, ca };
 }
 
-/** All stores, with the default one. A damaged list gives only that one, and is refused when its log is copied. */
+/**
+ * Returns all stores, including the default store. If the list of stores is damaged, returns only the default store;
+ * the restore then fails later, when it copies the list's log.
+ */
 export function listStores(replica: Replica): StoreEntry[] {
   try {
     const answer = replica.view(STORES_LOG, (rows) => storesMachine.read(encodeJson({}), rows));
@@ -36,7 +45,9 @@ export function listStores(replica: Replica): StoreEntry[] {
   }
 }
 
-/** A store that was moving counts as in its old group. */
+/**
+ * Returns each store with its log and group. A store that was being moved between groups is assigned to its old group.
+ */
 export function withGroups(stores: readonly NamedStore[], placements: readonly Placement[]): PlacedStore[] {
   return stores.map(({ name, number }) => {
     const log = storeLog(number);
@@ -44,7 +55,7 @@ export function withGroups(stores: readonly NamedStore[], placements: readonly P
   });
 }
 
-/** The stores that the new cluster must place, because they are not in the default group. */
+/** Returns the stores outside the default group, for which the new cluster needs explicit placements. */
 export function placeStores(stores: readonly NamedStore[], placements: readonly Placement[]): PlacedStore[] {
   return withGroups(stores, placements).filter(({ group }) => group !== DEFAULT_GROUP);
 }

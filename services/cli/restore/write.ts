@@ -1,6 +1,6 @@
 /**
- * Writes the data of a restored cluster. All folders are marked as incomplete until the last one is written, so no member starts on
- * half-written data.
+ * Writes the data directories of a restored cluster. Each is marked as incomplete until all are written, so that no
+ * member can start on partial data.
  */
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
@@ -56,19 +56,27 @@ import { shellName } from '../../../shared/ops/text.ts';
 const LOCAL_ID = /^[0-9a-f]{32}$/;
 const PART_BYTES = 1024 * 1024;
 
-/** What the learner of the new cluster holds. */
+/** Describes the logs that were put into the new cluster's learner. */
 export interface Filled extends Pick<Source, 'ends' | 'ended' | 'relisted' | 'placed'> {
-  /** By log: a revision that a store is known to have reached later. */
+  /** For each store's log, a revision that the store is known to have reached after the restored point. */
   readonly reached?: ReadonlyMap<string, number>;
 }
 
-/** Writes the acceptors, and the last commands of the restore. The replica must have Synod's own state machines, and take commands. */
+/**
+ * Writes the acceptors' directories and appends the restore's final commands. The replica must have been opened with
+ * Synod's built-in state machines, and must accept further commands.
+ */
 type Finish = (store: Replica, filled: Filled) => Promise<void>;
 
-/** Makes the learner's replica in its empty folder, puts the logs into it, calls `finish`, and closes it. */
+/**
+ * Creates the learner's replica in its empty directory, puts the logs into it, calls `finish`, and closes the replica.
+ */
 export type Fill = (folder: string, identity: ReplicaIdentity, finish: Finish) => Promise<void>;
 
-/** Calls `finish` for a replica that was filled without state machines, or only up to a revision. Each store must build its index again. */
+/**
+ * Reopens a replica and calls `finish` on it. This is needed if the replica was filled without state machines, or was
+ * limited to a revision. Reopening makes each store rebuild its index.
+ */
 export async function finishReopened(
   folder: string,
   identity: ReplicaIdentity,
@@ -80,8 +88,9 @@ export async function finishReopened(
 }
 
 /**
- * Makes the folders of all acceptors and of the learner. Every folder is held until all is done, so that nobody else writes or starts
- * there. What it made is removed again where it fails; what others made meanwhile is not.
+ * Creates the data directories of all acceptors and of the learner. They stay locked until the end, so that no other
+ * process writes or starts in them. On failure, what this call has written is removed; data that another process put
+ * there first is left alone.
  */
 export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: Pick<Io, 'making'>): Promise<void> {
   const members = memberDirectories(plan, learner);
@@ -94,7 +103,7 @@ export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: 
       await openFolder(folder);
       locks.push(await lockFolder(folder));
     }
-    // Again: a person took time to answer.
+    // Check again under the locks: files may have appeared while the user was answering the confirmation prompt.
     requireEmpty(plan, learner);
     hasBegun = true;
     await io.making?.(folders);
@@ -108,7 +117,7 @@ export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: 
   } catch (error) {
     if (hasBegun) removeCluster(folders);
     if (error instanceof SynodError && error.outcome === 'none') throw error;
-    // Of what is removed again, the outcome is none, whatever the disk or the store said.
+    // Everything written has been removed, so the outcome is `none`, whatever the original error reported.
     const why = diskErrorText(error, plan.into);
     throw new SynodError('FAILED_PRECONDITION', `the new cluster could not be written: ${why}`, 'none', error);
   } finally {
@@ -116,7 +125,10 @@ export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: 
   }
 }
 
-/** After the end of the process that wrote these folders: removes them, unless the cluster is complete and may run. Then returns its folder. */
+/**
+ * Cleans up after the process that wrote these directories has died. If the cluster is complete, keeps it and returns
+ * its parent directory; otherwise removes the directories.
+ */
 export function undoCluster(folders: readonly string[]): string | undefined {
   const written = folders.some(isIncomplete) ? undefined : folders.find((each) => existsSync(join(each, 'data.mdb')));
   if (written !== undefined) return dirname(written);
@@ -132,7 +144,8 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
     const incarnation = randomBytes(8).toString('hex');
     const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(filled.ends)), filled.relisted));
     const placements = filled.placed.map(({ log, group }) => ({ log, groups: [group] }));
-    // The learner remembers the acceptors from the first (R5): were all of them wiped, their empty disks could decide its slots anew.
+    // R5: record the acceptors' disk ids at the learner from the start. Otherwise, if all acceptors were wiped, the
+    // learner would accept their empty disks, which could choose different values for its slots.
     store.known.keepRoster(disks);
     for (const [id, folder] of folders.acceptors) {
       const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
@@ -142,7 +155,7 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
         id,
         await writeRestored(disk, { owner, disks, ends, holder, ended: filled.ended, incarnation }),
       );
-      // The first list of members that the acceptors choose takes over these placements.
+      // Seed the placements of stores. The first list of members that the acceptors choose inherits them.
       if (placements.length > 0)
         await writeConfigurations(disk, { ...NO_CHANGE, members: { ...NO_MEMBERS, placements } });
     }
@@ -159,18 +172,24 @@ async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> 
   replaceFile(join(into, RECORD_FILE), formatRecord(record));
 }
 
-/** A local cluster numbers its acceptors from 1, and has up to ten learners. */
+/** Whether the ids fit a cluster of `npm start`, which numbers its acceptors from 1 and has at most ten learners. */
 function hasLocalIds({ acceptors }: Plan, learner: number): boolean {
   return learner <= 10 && acceptors.every((id, at) => id === at + 1);
 }
 
-/** Whether `npm start -- --data DIR` can run the cluster. It needs a generated id, and refuses six acceptors with majority quorums. */
+/**
+ * Whether `npm start -- --data DIR` can run the cluster. That requires a generated cluster id, and excludes six
+ * acceptors with majority quorums.
+ */
 export function isLocal(plan: Plan, learner: number): boolean {
   const { cluster, acceptors, quorum } = plan;
   return hasLocalIds(plan, learner) && LOCAL_ID.test(cluster) && (acceptors.length !== 6 || quorum !== 'majority');
 }
 
-/** Takes the logs of another learner. The copies are compared without state machines, as the source is read. */
+/**
+ * Returns a `Fill` that copies the logs of stopped learners. The target is opened without state machines, like the
+ * source, so that the two can be compared.
+ */
 export function fillFromSource(source: Source): Fill {
   return async (folder, identity, finish) => {
     await fillAndClose(await openReplica({ folder, identity }), async (store) => {
@@ -178,7 +197,8 @@ export function fillFromSource(source: Source): Fill {
         try {
           await copyLog({ store: source.holderOf(log), ends: source.ends }, store, log, end);
         } catch (error) {
-          // Leaving the log out would lose it, and would not repair the new disk.
+          // Do not suggest `--without` for a write error: excluding the log would lose its data and not fix the target
+          // disk.
           if (isWriteFailure(error)) throw error;
           const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellName(asLeftOut(log))}`;
           throw new SynodError(
@@ -194,8 +214,9 @@ export function fillFromSource(source: Source): Fill {
 }
 
 /**
- * Applies every entry of a log anew, sessions included; the digest at its end must be that of the learner (R11, R12). A log without its
- * first entries, and one with a state machine, which may not be known here, is taken as it stands.
+ * Copies a log by reapplying every entry, including session entries, and checks that the final digest matches the
+ * source's (R11, R12). Two kinds of log are copied row by row instead: a trimmed log, and a log with a state machine,
+ * whose code may not be available here.
  */
 async function copyLog(source: Pick<Source, 'store' | 'ends'>, to: Replica, log: string, end: number): Promise<void> {
   const from = source.store;
@@ -215,20 +236,20 @@ async function copyLog(source: Pick<Source, 'store' | 'ends'>, to: Replica, log:
     );
 }
 
-/** Takes the rows of a log. Their checksums are checked, and the digest at the end. */
+/** Copies a log row by row, verifying each row's checksum and the final digest. */
 export async function copyRows(
   { store, ends }: Pick<Source, 'store' | 'ends'>,
   to: Replica,
   log: string,
 ): Promise<void> {
-  // This drops old entries that are damaged.
+  // Check the source first, which drops any of its old entries that are damaged.
   for (const _pause of store.check(log));
   const source = store.copyOut(log);
   const isRetention = log === RETENTION_LOG;
-  // What is changed on the way has no digest yet.
+  // The retention log's rows are modified during the copy, so its old digest does not apply.
   const target = to.copyIn(isRetention ? { ...source.header, digest: new Uint8Array(0) } : source.header);
   try {
-    // These rows get a new fingerprint, which would hide their damage.
+    // Verify the retention log's rows first: the copy gets a fresh fingerprint, which would hide any damage.
     if (isRetention) store.requireWhole(log);
     const rows = isRetention ? withinEnds([...source.rows()], ends) : source.rows();
     for (const part of inParts(rows, PART_BYTES)) {
@@ -245,8 +266,9 @@ export async function copyRows(
 }
 
 /**
- * The rows that say how much is kept of each log, for logs that end here. A log may have been trimmed above that end: in the new cluster
- * these slots get new values, which nobody wants to drop.
+ * Returns the retention log's rows with each limit lowered to at most the end of its log, and with the fingerprint
+ * recomputed. The old cluster may have trimmed a log beyond the restored end. The new cluster chooses new values for
+ * those slots, and must not drop them.
  */
 function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number>): CopiedRow[] {
   const states = rows.flatMap(({ kind, value }) =>
@@ -272,8 +294,8 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
 }
 
 /**
- * Removes the folders of members, and the file beside them. A folder that is the root of a file system, or a link to another, stays, and
- * so does what cannot be removed: the next try names it, and the reason for this one is worth more.
+ * Removes the members' directories and the cluster record beside them, on a best-effort basis. A directory that is a
+ * mount point or a symbolic link is only emptied.
  */
 function removeCluster(folders: readonly string[]): void {
   const remove = (path: string): void => {
@@ -283,10 +305,10 @@ function removeCluster(folders: readonly string[]): void {
     try {
       for (const name of [RECORD_FILE, `${RECORD_FILE}.tmp`]) remove(join(dirname(folder), name));
       for (const name of readdirSync(folder)) if (!isNoMatter(name) && name !== INCOMPLETE) remove(join(folder, name));
-      // Last, because this can be interrupted, too.
+      // Remove the marker last, so that the directory is still marked as incomplete if this cleanup is interrupted.
       remove(join(folder, INCOMPLETE));
       rmdirSync(folder);
     } catch {
-      // See above.
+      // Do not hide the error that caused the cleanup. The next restore reports whatever is left here.
     }
 }

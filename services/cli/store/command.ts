@@ -1,4 +1,7 @@
-/** The command that runs while a lock is held. A script does its work in other processes, so these must end with it. */
+/**
+ * Runs a user's command while a lock is held, and stops it when the lock is lost. A script does its work in
+ * subprocesses, so those are stopped too where possible.
+ */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,11 +15,14 @@ import type { HeldLease } from '../../../shared/client/store/held.ts';
 
 type Lease = Pick<HeldLease, 'lost' | 'endsAt' | 'onEndsAt'>;
 
-/** How long a command may take to end once it was asked to, and how often it is looked for meanwhile. Milliseconds. */
+/** How long a command may take to exit after SIGTERM, and how often that is polled for. Milliseconds. */
 const END_MS = 10_000;
 const POLL_MS = 20;
 
-/** Resolves to the exit code. After Ctrl-C or the loss of the lease, it ends the command, and resolves once all of it has ended. */
+/**
+ * Runs the command and resolves to its exit code. On Ctrl-C or the loss of the lease, terminates the command and
+ * resolves once its processes are gone.
+ */
 export async function runCommand(
   program: string,
   args: readonly string[],
@@ -24,13 +30,15 @@ export async function runCommand(
   lease: Lease,
 ): Promise<number> {
   const { lost } = lease;
-  // Node makes a process group only with a new session, which has no terminal: sudo or ssh could not ask for a password.
+  // Use a process group only if stdin is not a terminal. Node can create a group only together with a new session,
+  // which has no controlling terminal, so sudo or ssh could not prompt for a password.
   const isGroup = piped && process.platform !== 'win32';
   const guard = process.platform === 'win32' ? undefined : startGuard();
   const child = spawn(program, args, { stdio: 'inherit', env, detached: isGroup });
   const target = isGroup && child.pid !== undefined ? -child.pid : child.pid;
   const updateGuard = (): void => {
-    // This clock is the same in all processes, so a line may be read late.
+    // Send the lease's end as an absolute `hrtime`, which all processes share, so it stays correct if the guard reads
+    // it late.
     const endsAt = Number(process.hrtime.bigint()) / 1e6 + lease.endsAt - performance.now();
     if (target !== undefined) guard?.stdin?.write(`${target} ${endsAt}\n`);
   };
@@ -56,12 +64,15 @@ export async function runCommand(
   }
 }
 
-/** `target`: a process, or a group as a negative number. */
+/**
+ * Sends SIGTERM, and then SIGKILL after END_MS or when the lease ends, whichever comes first. `target` is a pid, or a
+ * negated process group id.
+ */
 async function endAll(target: number, lease: Lease): Promise<void> {
   const end = performance.now() + END_MS;
   for (let isLeft = send(target, 'SIGTERM'); isLeft; isLeft = send(target, 0)) {
     if (performance.now() >= Math.min(end, lease.endsAt)) {
-      // No waiting after this: a dead process stays in its group for as long as nobody reaps it.
+      // Do not wait after SIGKILL: a zombie stays in its group until it is reaped, so the wait might never end.
       send(target, 'SIGKILL');
       return;
     }
@@ -69,19 +80,19 @@ async function endAll(target: number, lease: Lease): Promise<void> {
   }
 }
 
-/** Whether any process is left. Signal 0 only asks. */
+/** Sends a signal, and returns whether the target still exists. Signal 0 only tests for existence. */
 function send(target: number, name: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, name);
   } catch (error) {
-    // Processes of another user are still there, although they take no signal from this one.
+    // EPERM means that the process exists but belongs to another user.
     return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
 }
 
 /**
- * Reads lines with a target and the end of the lease. Kills the target at that time, or when the pipe closes. The title keeps `killall node`
- * from ending the guard together with synodctl.
+ * The source of the guard process. It reads lines of the form `TARGET LEASE_END` from stdin, and kills the target when
+ * the lease ends or stdin closes. It sets its own title so that `killall node` does not kill it together with synodctl.
  */
 const GUARD = `
 process.title = 'kv-lock-guard';
@@ -96,7 +107,7 @@ const kill = () => {
 };
 const look = () => {
   clearTimeout(timer);
-  // A line that waits is read first.
+  // setImmediate lets a pending line, which may extend the lease, be read before the deadline is checked.
   timer = setTimeout(() => setImmediate(() => (left() > 0 ? look() : kill())), Math.min(Math.max(0, left()), ${TIMER_MS_MAX}));
 };
 require('node:readline').createInterface({ input: process.stdin }).on('close', kill).on('line', (line) => {
@@ -104,11 +115,14 @@ require('node:readline').createInterface({ input: process.stdin }).on('close', k
   look();
 });`;
 
-/** A process that acts when this one cannot: it is killed, or stopped (Ctrl-Z). In a session of its own, which such signals do not reach. */
+/**
+ * Starts a process that kills the command if synodctl cannot, because synodctl was killed or suspended (Ctrl-Z). The
+ * guard has its own session, so signals from the terminal do not reach it.
+ */
 function startGuard(): ChildProcess {
   const env = { ...process.env, NODE_OPTIONS: '' };
   const guard = spawn(process.execPath, ['-e', GUARD], { stdio: ['pipe', 'ignore', 'ignore'], detached: true, env });
-  // The command runs without a guard as well.
+  // Ignore failures of the guard: the command can run without one.
   guard.stdin.on('error', () => undefined);
   return guard.on('error', () => undefined);
 }

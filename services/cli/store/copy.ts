@@ -1,4 +1,7 @@
-/** Brings a state from any source into a store. A source is its records, in the order of proto/synod/store/v1/snapshot.proto. */
+/**
+ * Copies a complete state into a store. The state is a stream of records in the order defined by
+ * proto/synod/store/v1/snapshot.proto, and can come from any source.
+ */
 import { hasReason, SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
@@ -14,30 +17,33 @@ import { Installer } from './installer.ts';
 import type { StoreContext } from './place.ts';
 
 export interface CopyOptions {
-  /** Whether the store may have keys. */
+  /** Allows a target store that already has keys. Its contents are replaced. */
   readonly replace: boolean;
-  /** A password that root gets in any case. */
+  /** If set, the user root gets this password, even if the source has one for root. */
   readonly rootPassword: string | undefined;
-  /** Called if root needs one, and none is given. */
+  /** Prompts for root's password. Called only if root needs one and `rootPassword` is not set. */
   readonly askPassword: () => Promise<string>;
 }
 
 export interface Copied extends Readonly<Fitting['counts']> {
-  /** What the source got too late to be copied. Only `import --follow` finds that out. */
+  /** Descriptions of changes that reached the source too late to be copied. Only `import --follow` detects these. */
   readonly refused: readonly string[];
-  /** Whether the store has the alarm NOSPACE, which an install leaves on: its cause may be the disk of any learner. */
+  /**
+   * Whether the target has a NOSPACE alarm. An install does not clear it, because the cause may be a full disk at any
+   * learner.
+   */
   readonly isFull: boolean;
-  /** Of the store afterwards. */
+  /** The target's revision after the install. */
   readonly revision: number;
-  /** Whether the store serves callers who do not log in. */
+  /** Whether the target serves unauthenticated clients. */
   readonly isOpen: boolean;
-  /** Whether login is on only because it was on in the store before. */
+  /** True if the source had authentication disabled, but it stays enabled because the target had it enabled. */
   readonly keptLogin: boolean;
-  /** They need new passwords. */
+  /** The users whose passwords could not be copied, and who need new ones. */
   readonly users: readonly string[];
 }
 
-/** What an installer needs to publish all that it has got, and what is said of that. */
+/** The result of staging all records: the arguments for `Installer.publish`, and the counts to report. */
 export interface Transferred {
   readonly origin: SnapshotOrigin;
   readonly rootPassword: string;
@@ -46,7 +52,9 @@ export interface Transferred {
 
 export const PROGRESS_MS = 5_000;
 
-/** If it rejects, the store is as it was, unless the outcome is unknown. */
+/**
+ * Installs the records into a store. If this rejects, the store is unchanged, unless the error's outcome is unknown.
+ */
 export function copy(
   records: AsyncIterable<Recorded>,
   client: StoreClient,
@@ -56,7 +64,10 @@ export function copy(
   return runInstall(client, options, (installer) => transfer(records, installer, options, context), context);
 }
 
-/** Begins an install, has it filled, and publishes it. After any failure it is discarded. */
+/**
+ * Begins an install, calls `fill` to stage its contents, and publishes it. After any failure, the staged data is
+ * discarded.
+ */
 export async function runInstall(
   client: StoreClient,
   { replace }: CopyOptions,
@@ -65,14 +76,15 @@ export async function runInstall(
 ): Promise<Copied> {
   const { io } = context;
   io.changing?.();
-  // Ctrl-C waits until what was staged is given back.
+  // Delay the exit on Ctrl-C until the staged data has been discarded.
   const ended = io.undoing?.();
   let installer: Installer | undefined;
   let isPublishing = false;
   try {
     installer = await Installer.begin(client, replace, io.signal);
     const { origin, rootPassword, counts } = await fill(installer);
-    // Ask first, because the new state may not have the user that this command is logged in as.
+    // Check the alarm before publishing: the installed state may not contain the user that this command is logged in
+    // as.
     const isFull = await installer.hasSpaceAlarm();
     isPublishing = true;
     const { revision, auth, withoutPassword: users } = await installer.publish(origin, rootPassword);
@@ -88,7 +100,7 @@ export async function runInstall(
   }
 }
 
-/** Stages the records. If a store cannot hold some of them, it names each one, and then rejects. */
+/** Stages the records. If some exceed the limits of a store, prints each of them and then rejects. */
 export async function transfer(
   records: AsyncIterable<Recorded> | Iterable<Recorded>,
   installer: Installer,
@@ -113,7 +125,7 @@ export async function transfer(
     io.signal.throwIfAborted();
     if (record.$case === 'origin') origin = record.value;
     if (record.$case === 'user' && decodeText(record.value.name) === ROOT) root = record.value;
-    // All users are known by now, and nobody should be asked only after the long part.
+    // Users precede keys, so root is known by the first key. Prompt now instead of after the long copy of the keys.
     if (record.$case === 'key') rootPassword ??= await passwordOfRoot();
     const taken = fitting.take(record);
     if (taken !== undefined && misfits === 0) await installer.add(taken);
@@ -123,7 +135,7 @@ export async function transfer(
   return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), counts: fitting.counts };
 }
 
-/** What it returns may be called for every key: it prints a line only now and then. */
+/** Returns a function that prints the progress at most once every PROGRESS_MS, so it can be called for every key. */
 export function progressReporter({ io, json }: StoreContext): (counts: { keys: number; bytes: number }) => void {
   let reportedAt = performance.now();
   return ({ keys, bytes }) => {

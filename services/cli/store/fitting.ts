@@ -1,4 +1,7 @@
-/** Finds the parts of a state that no store of Synod can hold, although an etcd can, and counts the rest. */
+/**
+ * Checks records against the limits of a Synod store. It reports those that etcd can hold but Synod cannot, and counts
+ * the rest.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { decodeText } from '../../../shared/base/text.ts';
@@ -13,23 +16,28 @@ import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { showKey } from './shown.ts';
 
-/** Of a key with its value, as in an etcd with its default settings. */
+/** Maximum combined size of a key and its value, the same as in etcd with default settings. */
 export const KEY_VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
 const LONG = `it has more than ${NAME_BYTES_MAX} bytes`;
 
 export class Fitting {
-  /** `bytes`: of keys and values. `ended`: keys that are left out because their leases have ended. */
+  /**
+   * `bytes` is the total size of keys and values. `ended` counts the keys that were omitted because their leases have
+   * ended.
+   */
   readonly counts = { keys: 0, bytes: 0, leases: 0, ended: 0 };
   readonly #onMisfit: (why: string) => void;
   readonly #leases = new Set<string>();
   readonly #roles = new Set([ROOT]);
 
-  /** `onMisfit` is called with the name of each part that is beyond a limit, and the reason. */
+  /** `onMisfit` is called for each item that exceeds a limit, with a message that names the item and the limit. */
   constructor(onMisfit: (why: string) => void) {
     this.#onMisfit = onMisfit;
   }
 
-  /** What is installed of this record; undefined for nothing. */
+  /**
+   * Returns the record to install, with any excess grants removed, or undefined if the record is not to be installed.
+   */
   take(record: Recorded): Recorded | undefined {
     switch (record.$case) {
       case 'origin':
@@ -111,7 +119,10 @@ export function misfitError(count: number): SynodError {
   );
 }
 
-/** One permission for each range. etcd may keep several, which add up. */
+/**
+ * Merges permissions so that each key range has one. etcd can store several for the same range, such as READ and WRITE,
+ * which combine.
+ */
 function joined(permissions: readonly Permission[]): Permission[] {
   const byRange = new Map<string, Permission>();
   for (const each of permissions) {

@@ -1,4 +1,7 @@
-/** Places stores in groups of learners (R19). The placements are part of the list of members, which the acceptors choose. */
+/**
+ * Assigns stores to groups of learners (R19). These placements are part of the list of members, which the acceptors
+ * agree on.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
@@ -19,13 +22,17 @@ import { readMembers } from '../../../shared/wire/codec/members.ts';
 import { withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 
-/** Returns what the acceptors say. Throws NOT_FOUND unless it has a learner in this group. */
+/**
+ * Returns the acceptors' current view of the cluster. Throws NOT_FOUND unless its list of members has a learner in
+ * `group`.
+ */
 export async function requireGroup(group: string, context: Context): Promise<Seen> {
   const { signal } = context.io;
   const acceptors = acceptorsOf(context, signal);
   const running = await askLearners(context, '', signal);
   let seen = await acceptors.look();
-  // The acceptors enter the group of a learner a second or two after it has connected. An error must name all groups.
+  // The acceptors record a learner's group a second or two after it connects. Wait for that if the learner is in the
+  // requested group, or if the request is about to fail, because the error must list all groups.
   const isBehind = (): boolean => {
     const unlisted = running.filter((learner) => groupOfLearner(seen.members, learner.id) !== groupOf(learner));
     return unlisted.some((learner) => groupOf(learner) === group || !listGroups(seen.members).includes(group));
@@ -42,14 +49,14 @@ export async function requireGroup(group: string, context: Context): Promise<See
   );
 }
 
-/** Resolves with the list that has this placement. */
+/** Places a store in these groups, and resolves with the resulting list of members. */
 export async function place(store: StoreEntry, groups: readonly string[], context: Context): Promise<ClusterMembers> {
   const change = { place: [{ log: storeLog(store.number), groups }] };
   context.io.changing?.();
   return readMembers((await acceptorsOf(context, context.io.signal).changeMembers(change)).members);
 }
 
-/** Places a store that was just created, and resolves with the number of the list. */
+/** Places a newly created store in a group, and resolves with the version number of the resulting list of members. */
 export async function placeNew(store: StoreEntry, group: string, context: Context): Promise<number> {
   try {
     return (await place(store, [group], context)).number;
@@ -60,10 +67,13 @@ export async function placeNew(store: StoreEntry, group: string, context: Contex
   }
 }
 
-/** Removes the placements of all deleted stores, which would keep the last learner of a group from leaving. */
+/**
+ * Removes the placements of deleted stores. A leftover placement would prevent removing the last learner of its group.
+ */
 export async function unplaceDeleted(context: Context): Promise<void> {
   try {
-    // The placements are read first, because a new store is listed before it is placed.
+    // Read the placements before the list of stores. A new store is listed before it is placed, so in this order it
+    // cannot be mistaken for a deleted one.
     const learners = await askLearners(context, '', context.io.signal);
     const placed = new Set(learners.flatMap(({ members }) => members?.placements.map(({ log }) => log) ?? []));
     if (placed.size === 0) return;

@@ -1,4 +1,7 @@
-/** Installs a state into a store of Synod (proto/synod/store/v1/install.proto). */
+/**
+ * The client side of an install, which atomically replaces the contents of a Synod store
+ * (proto/synod/store/v1/install.proto).
+ */
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Persistence, StoreClient } from '../../../shared/client/store/client.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
@@ -9,11 +12,14 @@ import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-s
 import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 
-/** Of one part, unless it has only one record. */
+/** Maximum size of one part of an install. A single larger record is sent as a part of its own. */
 const PART_BYTES = 1024 * 1024;
-/** What a record, a permission or a role of a user counts at least, so that a part has no more fields than a request may have. */
+/**
+ * The minimum size that each record, permission or role grant counts toward PART_BYTES. This keeps a part with many
+ * tiny items below the limit on the number of fields in a request.
+ */
 const ITEM_BYTES = 512;
-/** How long a step is sent again, through an election or a restart. Milliseconds. */
+/** How long a step is retried, so that the install survives a leader election or a restart. Milliseconds. */
 const RETRY_FOR_MS = 60_000;
 
 const { install } = InstallServiceService;
@@ -21,7 +27,7 @@ const { install } = InstallServiceService;
 const NOT_SYNOD =
   'the target is not a store of Synod, and a running etcd cannot take a whole state at once. To move to etcd, use synodctl snapshot save FILE --format etcd, and then etcdutl snapshot restore';
 
-/** Clients see nothing of what is added before `publish`. */
+/** Stages records in a store. Clients see none of them until `publish`. */
 export class Installer {
   readonly #client: StoreClient;
   readonly #id: bigint;
@@ -30,7 +36,7 @@ export class Installer {
   #changes: Event[] = [];
   #bytes = 0;
   #parts = 0;
-  /** The part that is on its way while the next one is read. */
+  /** The sending of the latest part, which overlaps with collecting the next one. */
   #sent: Promise<unknown> = Promise.resolve();
 
   private constructor(client: StoreClient, id: bigint, signal: AbortSignal) {
@@ -39,7 +45,7 @@ export class Installer {
     this.#signal = signal;
   }
 
-  /** Rejects with a UsageError if the store is an etcd. */
+  /** Starts an install. Rejects with a UsageError if the target is an etcd, which does not support installs. */
   static async begin(client: StoreClient, replace: boolean, signal: AbortSignal): Promise<Installer> {
     const request: InstallRequest = { id: 0n, step: { $case: 'begin', value: { replace } } };
     for (;;) {
@@ -52,7 +58,7 @@ export class Installer {
     }
   }
 
-  /** A lease comes before its keys, and keys come in their order. */
+  /** Stages a record. Keys must be added in sorted order, and after their leases. */
   async add(whole: Recorded): Promise<void> {
     for (const record of splitRecord(whole)) {
       const bytes = weightOf(record);
@@ -62,7 +68,10 @@ export class Installer {
     }
   }
 
-  /** Puts or deletes a key that may have been added before. Its lease may come later. */
+  /**
+   * Stages a put or delete of a key, which may already be staged. Unlike with `add`, the key's lease may be added
+   * later.
+   */
   async change(event: Event): Promise<void> {
     const bytes = Math.max(ITEM_BYTES, (event.kv?.key.length ?? 0) + (event.kv?.value.length ?? 0));
     if (this.#bytes + bytes > PART_BYTES) await this.flush();
@@ -70,13 +79,15 @@ export class Installer {
     this.#bytes += bytes;
   }
 
-  /** Has all that waits sent as the next part, and resolves when the parts before it have arrived. */
+  /**
+   * Queues the buffered records and changes as the next part. Resolves when all earlier parts have been acknowledged.
+   */
   flush(): Promise<unknown> {
     const before = this.#sent;
     if (this.#bytes === 0) return before;
     const value = { index: this.#parts++, records: this.#records, changes: this.#changes };
     this.#sent = before.then(() => this.#send({ $case: 'part', value }, 'none'));
-    // The next part, or `publish`, hears of it.
+    // Avoid an unhandled rejection. The error is thrown from the next `flush`, or from `publish`.
     this.#sent.catch(() => undefined);
     [this.#records, this.#changes, this.#bytes] = [[], [], 0];
     return before;
@@ -87,18 +98,21 @@ export class Installer {
     return errors.some((error) => error.includes('alarm:NOSPACE'));
   }
 
-  /** `rootPassword` is empty if root keeps the password that the records have. */
+  /**
+   * Makes the staged state the store's contents. With an empty `rootPassword`, root keeps the password from the staged
+   * records.
+   */
   async publish(origin: SnapshotOrigin, rootPassword: string): Promise<InstallResponse> {
     await this.flush();
     await this.#sent;
     return this.#send({ $case: 'publish', value: { parts: this.#parts, origin, rootPassword } }, 'repeatable');
   }
 
-  /** Gives back the space of what was added, if the store answers. */
+  /** Asks the store to delete the staged data. A failed request is ignored. */
   async discard(): Promise<void> {
     const request: InstallRequest = { id: this.#id, step: { $case: 'discard', value: {} } };
     await this.#client.ask(install, request, { effect: 'none' }).catch((error: unknown) => {
-      // The next install removes it.
+      // If the request fails, the next install deletes the staged data.
       if (!(error instanceof ClientError)) throw error;
     });
   }
@@ -129,7 +143,7 @@ function splitRecord(record: Recorded): Recorded[] {
   return [record];
 }
 
-/** At least one slice, each of which fits into a part. */
+/** Splits a list into slices that each fit into one part. An empty list gives one empty slice. */
 function sliced<T>(all: readonly T[], bytesOf: (each: T) => number): T[][] {
   const slices: T[][] = [[]];
   let bytes = 0;

@@ -1,6 +1,9 @@
 import { readSync } from 'node:fs';
 
-/** Fewer bytes only if the file ends before. It blocks: a read through the thread pool costs many times a short one. */
+/**
+ * Reads `length` bytes at `position`, or fewer at the end of the file. The read is synchronous, because a round trip
+ * through the thread pool costs many times as much as a short read.
+ */
 export function readAt(file: number, position: number, length: number): Buffer {
   const bytes = Buffer.allocUnsafe(length);
   for (let filled = 0; filled < length;) {

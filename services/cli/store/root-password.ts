@@ -1,4 +1,7 @@
-/** The password that root gets when a state with login on comes without its passwords. */
+/**
+ * Obtains a new password for root, for copies of a source that has authentication enabled but whose passwords cannot be
+ * copied.
+ */
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../../shared/base/errors.ts';
@@ -11,7 +14,10 @@ import type { Io } from '../io.ts';
 
 const WHY = 'the source had login on, and its passwords cannot be copied';
 
-/** What `--root-password-file` holds, without the line ends behind it; undefined without the flag. Throws UsageError. */
+/**
+ * Reads the file named by `--root-password-file` (`-` is stdin) and strips trailing line breaks. Returns undefined
+ * without the flag. Throws UsageError if the file is unreadable or the password invalid.
+ */
 export async function givenPassword(file: string | undefined, io: Io): Promise<string | undefined> {
   if (file === undefined) return undefined;
   const text = await (file === '-' ? buffer(io.input) : readFile(file)).then(decodeFile).catch((error: unknown) => {
@@ -20,9 +26,12 @@ export async function givenPassword(file: string | undefined, io: Io): Promise<s
   return checked(text.replace(/[\r\n]+$/, ''));
 }
 
-/** Asks at the terminal. A password with which this command logs in as root is the default, so scripts that give one need nothing more. */
+/**
+ * Prompts for root's new password. If this command logs in as root, that password is the default, and is used without a
+ * prompt when there is no terminal.
+ */
 export async function askPassword(io: Io, logins: readonly StorePlace['user'][]): Promise<string> {
-  // Older versions of etcd and Synod took longer passwords than can be hashed now.
+  // Ignore a login password that is too long to hash. Older versions of etcd and Synod accepted such passwords.
   const known = logins.find((login) => login?.name === ROOT && isShort(login.password))?.password;
   if (io.askSecret === undefined) {
     if (known !== undefined) return known;

@@ -1,4 +1,4 @@
-/** Keys and values of a store: as they are given on a command line, and as they are printed. */
+/** Parses keys and values from the command line, and formats them for output. */
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { signalsHeard } from '../io.ts';
 import type { Io } from '../io.ts';
@@ -27,7 +27,7 @@ export function formOf({ hex = false, base64 = false }: FormOptions): Form {
   return hex ? 'hex' : base64 ? 'base64' : 'text';
 }
 
-/** A value as it was given. Throws UsageError. */
+/** Decodes a value given as text, hex or base64. Throws UsageError if it is malformed. */
 export function readBytes(given: string | Uint8Array, form: Form): Uint8Array {
   if (form !== 'hex') return parseValue(given, form === 'base64');
   const digits = Buffer.from(given).toString('latin1').replaceAll(/\s/g, '');
@@ -35,7 +35,10 @@ export function readBytes(given: string | Uint8Array, form: Form): Uint8Array {
   throw new UsageError(`${JSON.stringify(digits)} is not an even number of hex digits (--hex)`);
 }
 
-/** A key: text, or `base64:…` as it is printed where it is none. Throws UsageError. */
+/**
+ * Parses a key: plain text, or `base64:…`, the form in which binary keys are printed. Throws UsageError if it is
+ * malformed.
+ */
 export function readKey(given: string): Uint8Array {
   if (given.startsWith('base64:')) return parseValue(given.slice('base64:'.length), true);
   if (given.includes('\ufffd'))
@@ -45,7 +48,9 @@ export function readKey(given: string): Uint8Array {
   return parseValue(given, false);
 }
 
-/** The value of an argument, of a file (`-` is standard input), or else of standard input, with every byte of it. */
+/**
+ * Returns the value to write: from the argument, from `--file` (`-` is stdin), or else from stdin. Nothing is trimmed.
+ */
 export async function givenValue(
   value: string | undefined,
   { file, ...form }: FormOptions & { readonly file?: string },
@@ -55,7 +60,8 @@ export async function givenValue(
   if (value !== undefined) return readBytes(value, formOf(form));
   if (file !== undefined && file !== '-') {
     const bytes = await bytesOfFile(file);
-    // The file may be a pipe.
+    // The file may be a pipe whose writer was ended by Ctrl-C. Handle pending signals before using a possibly truncated
+    // value.
     await signalsHeard();
     return valueIn(bytes, formOf(form), `the file ${file} (--file)`);
   }
@@ -65,23 +71,23 @@ export async function givenValue(
   return valueIn(Buffer.concat(parts), formOf(form), 'standard input');
 }
 
-/** Digits are text. A value itself may be any bytes, and keeps them all. */
+/** Returns the input unchanged, or, with `--hex` or `--base64`, decodes it as text in that encoding. */
 function valueIn(bytes: Uint8Array, form: Form, place: string): Uint8Array {
   return form === 'text' ? bytes : readBytes(textAt(bytes, place), form);
 }
 
-/** A key on one line. Like other names, it is in quotes if it has a space at either end. */
+/** Formats a key on one line. As with other names, a key that begins or ends with a space is quoted. */
 export function showKey(key: Uint8Array): string {
   const text = textOf(key);
   return text === undefined ? showBytes(key) : showName(text);
 }
 
-/** A value on one line. */
+/** Formats a value on one line. */
 export function showBytes(bytes: Uint8Array, form: Form = 'text'): string {
   return form === 'hex' ? Buffer.from(bytes).toString('hex') : showValue(bytes, form === 'base64');
 }
 
-/** `value`, `value_hex` or `value_base64`. */
+/** Returns a JSON object with one of the fields `value`, `value_hex` or `value_base64`. */
 export function jsonBytes(bytes: Uint8Array, form: Form): object {
   return form === 'hex' ? { value_hex: Buffer.from(bytes).toString('hex') } : jsonValue(bytes, form === 'base64');
 }
@@ -91,7 +97,7 @@ export function jsonKey(key: Uint8Array): object {
   return text === undefined ? { key_base64: Buffer.from(key).toString('base64') } : { key: text };
 }
 
-/** All that a store knows of a key. */
+/** Returns the JSON form of a key with its value and metadata. */
 export function jsonKeyValue({ key, value, ...about }: KeyValue, form: Form): object {
   const { modRevision, createRevision, version, lease } = about;
   return {
@@ -104,7 +110,10 @@ export function jsonKeyValue({ key, value, ...about }: KeyValue, form: Form): ob
   };
 }
 
-/** One key alone is printed as scripts expect it: its bytes, and a line's end if it is text without one. */
+/**
+ * Prints the value of a single key. A pipe gets the raw bytes, plus a newline if the value is text that lacks one. On a
+ * terminal, control characters are escaped.
+ */
 export function printValue(value: Uint8Array, form: Form, io: Io): void {
   const text = textOf(value);
   if (form !== 'text') io.out(showBytes(value, form));

@@ -1,4 +1,7 @@
-/** A snapshot of a store in a file: saved whole or not at all, and read only if nothing in it was changed. */
+/**
+ * Saves and reads snapshot files of a store. A file is written atomically, and its checksum is verified before it is
+ * used.
+ */
 import { createHash, randomBytes } from 'node:crypto';
 import { createReadStream, existsSync } from 'node:fs';
 import { open, readlink, realpath, stat } from 'node:fs/promises';
@@ -35,17 +38,22 @@ import { readAt } from './read-at.ts';
 import { refuseWrapped } from './wrapped.ts';
 
 const PIECE_BYTES = 1024 * 1024;
-/** Enough to tell the format. */
+/** The number of bytes at the start of a file that are enough to recognize its format. */
 const START_BYTES = 32;
 
 type Pieces = AsyncGenerator<Buffer, undefined, undefined>;
 
-/** Has the store write a snapshot, and puts it in the place of the file once it is whole. Returns its bytes. */
+/**
+ * Downloads a snapshot from the store, and atomically replaces the file at `path` with it. Returns its size in bytes.
+ */
 export function saveSnapshot(client: Pick<StoreClient, 'using'>, path: string, signal: AbortSignal): Promise<number> {
   return saveFrom(client, path, signal, writeAll);
 }
 
-/** The same in the format of etcd. An etcd sends that by itself, and then there are no facts. */
+/**
+ * Like `saveSnapshot`, but writes etcd's format. If the source is an etcd, its snapshot is saved unconverted and
+ * `facts` is undefined.
+ */
 export async function saveEtcdSnapshot(
   client: Pick<StoreClient, 'using'>,
   path: string,
@@ -68,7 +76,7 @@ export async function saveEtcdSnapshot(
   });
 }
 
-/** The same for records that are at hand. */
+/** Atomically writes these records as a snapshot file. Returns its size in bytes. */
 export function saveRecords(
   records: Iterable<Recorded>,
   path: string,
@@ -85,10 +93,11 @@ function saveFrom<T>(
 ): Promise<T> {
   return saveWhole(path, (file) =>
     client.using(async (connection) => {
-      // Another learner may have sent a part of a snapshot.
+      // This callback is retried on another learner after a failure, so discard what an earlier attempt wrote.
       await file.truncate();
       const stream = connection.serverStream(MaintenanceService.snapshot, {});
-      // Errors reach the loop that reads the stream. Without one, as after a failed write, they would end the process.
+      // The loop that reads the stream receives its errors. This listener covers the time when no loop is reading, such
+      // as after a failed write, where an error would crash the process.
       stream.on('error', () => undefined);
       const cancel = (): void => {
         stream.cancel();
@@ -112,7 +121,7 @@ function* encoded(records: Iterable<Recorded>): Generator<Uint8Array, void, unde
   yield paddingAfter(size);
 }
 
-/** Writes the content and its checksum. Returns their bytes. */
+/** Writes the content followed by its SHA-256 checksum. Returns the total number of bytes. */
 async function writeSummed(file: FileHandle, content: Iterable<Uint8Array>, signal: AbortSignal): Promise<number> {
   const sum = createHash('sha256');
   let size = 0;
@@ -132,7 +141,7 @@ async function writeSummed(file: FileHandle, content: Iterable<Uint8Array>, sign
 
 async function saveWhole<T>(path: string, write: (file: FileHandle) => Promise<T>, making?: Io['making']): Promise<T> {
   const place = await resolveTarget(path);
-  // Two may save to one file at the same time: the last one that is whole stays.
+  // Use a unique temporary name, so that concurrent saves to one path do not mix. The last one to finish wins.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
   await making?.([part]);
   try {
@@ -145,12 +154,15 @@ async function saveWhole<T>(path: string, write: (file: FileHandle) => Promise<T
   }
 }
 
-/** The file that a name leads to. Throws UsageError for a device or a pipe: a file would take its place, and nobody would find it again. */
+/**
+ * Returns the file that a snapshot saved to `path` replaces, following symbolic links. Throws UsageError for a
+ * directory, device or pipe, which the final rename must not replace with a regular file.
+ */
 export async function resolveTarget(path: string): Promise<string> {
   if (path === '-') throw new UsageError('a snapshot is saved whole, so it needs a file, not the standard output');
   const there = await stat(path).catch((error: unknown) => (error as NodeJS.ErrnoException).code);
   if (there === 'ENOENT') {
-    // Perhaps a link to a file that is yet to come.
+    // The path may be a symbolic link to a file that does not exist yet.
     const target = await readlink(path).catch(() => undefined);
     return target === undefined ? path : resolveTarget(resolve(dirname(path), target));
   }
@@ -163,18 +175,23 @@ export async function resolveTarget(path: string): Promise<string> {
 async function writeAll(file: FileHandle, pieces: Pieces): Promise<number> {
   let size = 0;
   for await (const piece of pieces) {
-    // Unlike `write`, it goes on where a disk that is full for a moment has taken only a part.
+    // Unlike `write`, `appendFile` continues after a short write, which can happen on a disk that is briefly full.
     await file.appendFile(piece);
     size += piece.length;
   }
   return size;
 }
 
-/** The bytes of a snapshot, with its checksum. They end with an error unless they are whole. */
+/**
+ * Yields the bytes of a snapshot stream, including the trailing checksum. Throws DATA_LOSS at the end if the size or
+ * the checksum is wrong.
+ */
 async function* receiveVerified(messages: AsyncIterable<SnapshotResponse>): Pieces {
   const sum = createHash('sha256');
   let size = 0;
-  /** The last bytes so far, which may be the checksum. */
+  /**
+   * The last CHECKSUM_BYTES received. They are not hashed yet, because they are the checksum if the stream ends here.
+   */
   let last: Buffer = Buffer.alloc(0);
   for await (const { blob } of messages) {
     size += blob.length;
@@ -188,21 +205,26 @@ async function* receiveVerified(messages: AsyncIterable<SnapshotResponse>): Piec
     throw new SynodError('DATA_LOSS', 'the snapshot did not arrive whole, and was not saved: try again');
 }
 
-/** Whether the file begins as the snapshots do that this version restores. */
+/** Whether the file starts like a snapshot that this version can restore, in either Synod's or etcd's format. */
 export async function isRestorable(path: string): Promise<boolean> {
   const start = await buffer(createReadStream(path, { end: START_BYTES - 1 }));
   return isBbolt(start) || start.subarray(0, SNAPSHOT_START.length).equals(SNAPSHOT_START);
 }
 
 export interface CheckOptions {
-  /** Takes a database of etcd without its checksum, which the one in a data directory lacks. A checksum that is there counts. */
+  /**
+   * Accepts an etcd database that has no trailing checksum, such as the one in an etcd data directory. A checksum that
+   * is present is still verified.
+   */
   readonly skipHashCheck?: boolean;
 }
 
 /**
- * Checks a snapshot, and then hands its records to `use`. Throws INVALID_ARGUMENT unless the file is a whole snapshot
- * of Synod or etcd. The file is opened once, because another one may take its name meanwhile. If it is changed in place
- * after the check, the records end with an error, after some may have been used.
+ * Verifies a snapshot file, and then passes its records to `use`. Throws INVALID_ARGUMENT unless the file is an intact
+ * snapshot of Synod or etcd.
+ *
+ * The file is opened only once, in case another file is renamed over it meanwhile. If it is modified in place after the
+ * verification, the stream of records ends with an error, possibly after `use` has consumed some.
  */
 export async function withSnapshot<T>(
   path: string,
@@ -222,7 +244,8 @@ export async function withSnapshot<T>(
         ? withEtcdRecords({ ...source, size: fileSize }, (records) => use(Readable.from(records)))
         : withEtcdSnapshot(source, content, use));
     refuseWrapped(path, read);
-    // What the file is comes before whether it is whole.
+    // Decode in the verification pass too, so that a file of the wrong format is reported as such and not as a checksum
+    // mismatch.
     for await (const _records of decoded(content()));
     return await use(flat(decoded(content())));
   } finally {
@@ -248,12 +271,15 @@ async function withEtcdSnapshot<T>(
   return withEtcdRecords(source, (records) => use(checkedAgain(records)));
 }
 
-/** The bytes of a file before its checksum. They end with an error unless they are whole. */
+/**
+ * Yields the bytes of a file up to its checksum. Throws INVALID_ARGUMENT at the end if the size or the checksum is
+ * wrong.
+ */
 async function* readVerified(source: Source, checksum: Buffer): Pieces {
   const { name, size } = source;
   const sum = createHash('sha256');
   for (let at = 0; at < size; at += PIECE_BYTES) {
-    // Reads block, and Ctrl-C needs a turn.
+    // The reads are synchronous, so yield to the event loop to let Ctrl-C be handled.
     await nextTurn();
     const piece = source.read(at, Math.min(PIECE_BYTES, size - at));
     sum.update(piece);
@@ -266,7 +292,7 @@ async function* readVerified(source: Source, checksum: Buffer): Pieces {
     );
 }
 
-/** The records of a snapshot of Synod, piece by piece. */
+/** Decodes a Synod snapshot, and yields the records completed by each chunk. */
 async function* decoded(pieces: Pieces): AsyncGenerator<Recorded[], void, undefined> {
   const reader = new SnapshotReader();
   for await (const piece of pieces) yield [...reader.read(piece)];

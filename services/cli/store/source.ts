@@ -1,4 +1,4 @@
-/** A running store as records, all of one revision, for `import`. */
+/** Reads a running Synod store or etcd as snapshot records, with all keys as of one revision. Used by `import`. */
 import { hasReason } from '../../../shared/base/errors.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { ClientError } from '../../../shared/client/index.ts';
@@ -15,13 +15,13 @@ import type { AuthStatusResponse } from '../../../shared/wire/gen-store/etcd/rpc
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, pagesOf } from '../../../shared/client/store/keys.ts';
 
-/** Leases that are asked for at the same time. */
+/** Maximum number of concurrent LeaseTimeToLive requests. */
 export const LEASES_AT_ONCE = 50;
 
 const REPEATABLE = { repeatable: true };
 
 export interface Origin {
-  /** The store, as its answers name it. */
+  /** The store's id: the `cluster_id` in its response headers. */
   readonly store: bigint;
   readonly revision: bigint;
   readonly keys: number;
@@ -38,7 +38,8 @@ export async function fetchOrigin(client: StoreClient): Promise<Origin> {
 async function hasLogin(client: StoreClient): Promise<boolean> {
   const status = await fetchAuthStatus(client);
   if (status !== undefined) return status.enabled;
-  // etcd 3.4 tells it only by how it refuses a login. No user has an empty name.
+  // etcd 3.4 has no AuthStatus call. Try a login with an empty name, which always fails; the error shows whether
+  // authentication is enabled.
   try {
     await client.call(AuthService.authenticate, { name: '', password: '' }, REPEATABLE);
   } catch (error) {
@@ -48,27 +49,30 @@ async function hasLogin(client: StoreClient): Promise<boolean> {
   return true;
 }
 
-/** Which store this is, and how far it has come. It reads no key: an operator may install into a store that it may not read. */
+/**
+ * Returns the store's id and current revision. It reads no key, because an operator may have the right to install into
+ * a store but not to read it.
+ */
 export async function fetchPosition(client: StoreClient): Promise<Pick<Origin, 'store' | 'revision'>> {
-  // The status alone may be that of a member that is behind.
+  // Make a linearizable call first. Status alone could return the stale revision of a lagging member.
   await client.call(ClusterService.memberList, { linearizable: true }, REPEATABLE);
   const { header } = await client.call(MaintenanceService.status, {}, REPEATABLE);
   return { store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
 }
 
-/** Up to 3.5, etcd has a second set of keys, which no call of API v3 shows. */
+/** Whether the source is etcd 3.5 or older, which can hold v2 keys that the v3 API does not show. */
 export async function mayHaveV2Keys(client: StoreClient): Promise<boolean> {
   const { version } = await client.call(MaintenanceService.status, {}, REPEATABLE);
   return /^3\.[0-5]\./.test(version);
 }
 
-/** The present revision, at the cost of one key. */
+/** Returns the current revision, using a read of a single key. */
 export async function fetchRevision(client: StoreClient): Promise<bigint> {
   const request = RangeRequest.fromPartial({ key: ALL_KEYS.key, countOnly: true });
   return (await client.call(KVService.range, request, REPEATABLE)).header?.revision ?? 0n;
 }
 
-/** Undefined for etcd 3.4, which does not have the call. */
+/** Calls AuthStatus. Returns undefined for etcd 3.4, which does not implement it. */
 export async function fetchAuthStatus(client: StoreClient): Promise<AuthStatusResponse | undefined> {
   try {
     return await client.call(AuthService.authStatus, {}, REPEATABLE);
@@ -78,7 +82,10 @@ export async function fetchAuthStatus(client: StoreClient): Promise<AuthStatusRe
   }
 }
 
-/** `onTooLarge`: gets keys whose values no message can hold. */
+/**
+ * Yields the source's state in snapshot order. `onTooLarge` is called for each key whose value is too large to fit in a
+ * response.
+ */
 export async function* fetchRecords(
   client: StoreClient,
   { revision, auth }: Origin,
@@ -92,7 +99,7 @@ export async function* fetchRecords(
   yield* fetchRolesAndUsers(client);
   for await (const { kvs } of pagesOf(client, ALL_KEYS, { revision, onTooLarge }))
     for (const value of kvs) {
-      // It was granted after the leases were listed.
+      // The key's lease may have been granted after the leases were listed. If so, yield the lease before the key.
       if (value.lease !== 0n && !seenLeases.has(idKey(value.lease))) {
         seenLeases.add(idKey(value.lease));
         const lease = await leaseRecord(client, value.lease);
@@ -106,7 +113,7 @@ export async function fetchLeaseIds(client: StoreClient): Promise<bigint[]> {
   return (await client.call(LeaseService.leaseLeases, {}, REPEATABLE)).leases.map(({ ID }) => ID);
 }
 
-/** Those of them that have not ended. */
+/** Yields a record for each of these leases that has not ended. */
 export async function* fetchLeases(
   client: StoreClient,
   ids: readonly bigint[],
@@ -116,17 +123,17 @@ export async function* fetchLeases(
       if (lease !== undefined) yield lease;
 }
 
-/** Undefined if it has ended. */
+/** Returns the record of a lease, or undefined if the lease has ended. */
 async function leaseRecord(client: StoreClient, id: bigint): Promise<Recorded | undefined> {
   const { TTL, grantedTTL } = await client.call(LeaseService.leaseTimeToLive, { ID: id, keys: false }, REPEATABLE);
-  // One that is overdue still has its keys, until etcd gets round to it.
+  // A negative TTL alone does not mean that the lease is gone: an expired lease keeps its keys until etcd revokes it.
   if (TTL < 0n && grantedTTL === 0n) return undefined;
-  // The answer has whole seconds, and a lease never ends early.
+  // The response is rounded down to whole seconds. Round up, so that the copied lease never ends early.
   const left = TTL < 0n ? 1n : TTL + 1n;
   return { $case: 'lease', value: { id, grantedTtl: grantedTTL, ttl: left < grantedTTL ? left : grantedTTL } };
 }
 
-/** Roles and users, without passwords. */
+/** Yields the roles and the users. The API does not expose password hashes, so the users have none. */
 export async function* fetchRolesAndUsers(client: StoreClient): AsyncGenerator<Recorded, void, undefined> {
   const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
   const { roles } = await client.call(AuthService.roleList, {}, REPEATABLE);

@@ -1,4 +1,4 @@
-/** Transactions as they are typed: `--if 'version greeting = 0' --then 'put greeting hello'`. */
+/** Parses the command-line syntax of transactions: `--if 'version greeting = 0' --then 'put greeting hello'`. */
 import {
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
@@ -34,7 +34,7 @@ const TARGETS: Readonly<Record<Wanted['$case'], Target>> = {
   lease: Target.LEASE,
 };
 
-/** Throws UsageError. */
+/** Parses the argument of `--if`. Throws UsageError if it is malformed. */
 export function readCondition(given: string, form: Form): Compare {
   const [field = '', name, sign, what, ...rest] = splitWords(given);
   if (name === undefined || rest.length > 0) throw wrong(IF, given);
@@ -69,14 +69,15 @@ function readWanted(field: string, what: string, form: Form): Wanted | undefined
   }
 }
 
-/** `flag`: where it stands, for the UsageError. */
+/** Parses one operation. Throws a UsageError that names `flag`, the flag whose argument it was, if it is malformed. */
 export function readOperation(given: string, form: Form, flag: string): RequestOp {
   const [verb, ...words] = splitWords(given);
   const isPrefix = words[0] === '--prefix';
   const [name, value, ...rest] = isPrefix ? words.slice(1) : words;
   if (name === undefined || rest.length > 0) throw wrong(`${flag} ${OP}`, given);
   const key = readKey(name);
-  // An empty key may be a variable of the shell that is not set, and as a prefix it stands for all keys.
+  // Refuse to delete an empty key. It probably comes from an unset shell variable, and with `--prefix` it would match
+  // all keys.
   if (verb === 'del' && key.length === 0) throw wrong(`${flag} ${OP}`, given);
   if (verb === 'put' && value !== undefined && !isPrefix)
     return { request: { $case: 'requestPut', value: PutRequest.fromPartial({ key, value: readBytes(value, form) }) } };
@@ -88,7 +89,10 @@ export function readOperation(given: string, form: Form, flag: string): RequestO
   throw wrong(`${flag} ${OP}`, given);
 }
 
-/** A word with spaces must be quoted as a whole. Quotes inside a word, as in JSON, are part of it. */
+/**
+ * Splits an argument into words. A word with spaces must be quoted as a whole. Quotes inside a word, as in JSON, are
+ * kept.
+ */
 function splitWords(given: string): string[] {
   const words = [...given.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)];
   const touchesNext = ({ 0: word, index }: RegExpExecArray): boolean => /\S/.test(given.charAt(index + word.length));

@@ -1,4 +1,7 @@
-/** Backup tools compress, archive or encrypt their snapshots. Such a file is named for what it is. */
+/**
+ * Recognizes snapshots that a backup tool has compressed, archived or encrypted, so that the error can say how to
+ * unpack them.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 
 const WRAPPINGS: readonly (readonly [at: number, signature: string, what: string, remedy: string])[] = [

@@ -1,12 +1,12 @@
-/** A message-sequence chart in a terminal: time runs down, one lane for each member. */
+/** Draws a message sequence chart in a terminal. Time runs downward, and each member has a vertical lane. */
 import type { Row } from '../../../shared/ops/trace/rows.ts';
 import type { Part } from '../../../shared/ops/trace/words.ts';
 import { wrapWords } from './wrap.ts';
 
-/** Cells of one lane, and of the time in front. */
+/** The width of one lane and of the time column, in terminal columns. */
 const LANE = 4;
 const TIME = 9;
-/** Cells that a text gets at least, however many lanes there are. */
+/** The minimum width of the text column, however many lanes there are. */
 const TEXT_MIN = 24;
 
 const COLOR: Readonly<Record<Part, number>> = {
@@ -21,22 +21,22 @@ export class TextChart {
   readonly #lanes: readonly string[];
   readonly #width: number;
   readonly #color: boolean;
-  /** Milliseconds since 1970 at which the chart begins: that of its first row. */
+  /** The time of the first row, in milliseconds since 1970. All times are printed relative to it. */
   #beganAt: number | undefined;
 
-  /** `width`: cells of the terminal. */
+  /** `width` is the width of the terminal in columns. */
   constructor(lanes: readonly string[], width: number, color: boolean) {
     this.#lanes = lanes;
     this.#width = Math.max(width - 1, TIME + LANE * lanes.length + TEXT_MIN);
     this.#color = color;
   }
 
-  /** The names above the lanes. */
+  /** Returns the header line with the name of each lane. */
   head(): string {
     return `${'ms'.padStart(TIME - 2)}  ${this.#lanes.map((lane) => lane.padEnd(LANE)).join('')}`.trimEnd();
   }
 
-  /** The lines of one row: a second one where its text is long. */
+  /** Returns the lines for one row. A long text wraps onto further lines. */
   lines(row: Row): string[] {
     this.#beganAt ??= row.wallMs;
     const time = (row.wallMs - this.#beganAt).toFixed(1).padStart(TIME - 2);

@@ -1,4 +1,4 @@
-/** The file of `--svg`. */
+/** Validates and writes the output file of `--svg`. */
 import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { isThere } from '../../../shared/process/files.ts';
@@ -6,14 +6,17 @@ import { showName } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
 
-/** How long a full pipe is waited for in all, and between two tries. No signal is handled meanwhile. Milliseconds. */
+/**
+ * The total time to wait for a full pipe to drain, and the pause between attempts. The wait blocks signal handling.
+ * Milliseconds.
+ */
 const READER_MS = 5_000;
 const RETRY_MS = 10;
 
-/** Throws UsageError if the file cannot be written. Call it before anything is changed. */
+/** Throws UsageError if the file cannot be written. Call it before the command changes anything. */
 export function requireSvgFile(file: string): void {
   try {
-    // The reader of a pipe would take the trial for the whole picture.
+    // Do not test a named pipe: its reader would see the end of the file and stop before the real SVG is written.
     if (statSync(file, { throwIfNoEntry: false })?.isFIFO() === true) return;
     const isNew = !isThere(file);
     appendFileSync(file, '');
@@ -23,10 +26,13 @@ export function requireSvgFile(file: string): void {
   }
 }
 
-/** `done`: what the command has changed by now, if anything. Throws PartialError. */
+/**
+ * Writes the SVG, and throws PartialError on failure. `done` describes what the command has already changed, if
+ * anything, for the error message.
+ */
 export function writeSvgFile(file: string, svg: string, done?: string): void {
   try {
-    // Without O_NONBLOCK, the opening of a pipe waits for a reader, and no signal is handled meanwhile.
+    // Without O_NONBLOCK, opening a named pipe blocks until it has a reader, and Ctrl-C is not handled meanwhile.
     const fd = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NONBLOCK);
     try {
       writeAll(fd, Buffer.from(svg));
@@ -42,7 +48,7 @@ export function writeSvgFile(file: string, svg: string, done?: string): void {
   }
 }
 
-/** Waits while a pipe is full. */
+/** Writes all bytes, retrying for up to READER_MS in total if the file is a pipe that is full. */
 function writeAll(fd: number, bytes: Buffer): void {
   for (let at = 0, waitedMs = 0; at < bytes.length;) {
     if (waitedMs >= READER_MS) throw new Error(`its reader has not taken it within ${READER_MS / 1_000} s`);

@@ -1,6 +1,7 @@
 /**
- * A message-sequence chart as one self-contained SVG, as wide as the text of a repository page. Time runs down. Each member has a lane,
- * and the words of each row stand to the right of all lanes, where they hide nothing.
+ * Draws a message sequence chart as a self-contained SVG, sized to the text column of a repository's web page. Time
+ * runs downward, and each member has a vertical lane. The text of each row is to the right of the lanes, so it covers
+ * no arrow.
  */
 import { showLine } from '../../../shared/ops/text.ts';
 import type { Row, Scene, Step } from '../../../shared/ops/trace/rows.ts';
@@ -10,24 +11,27 @@ import { wrapWords } from './wrap.ts';
 export interface SvgOptions {
   readonly title: string;
   readonly lanes: readonly string[];
-  /** Said below the chart, such as what was left out. */
+  /** Footnotes below the chart, such as which events were omitted. */
   readonly notes: readonly string[];
 }
 
-/** Only a cluster with more than ten members needs more. */
+/** The default width in pixels. The chart is wider only for a cluster with more than ten members. */
 const WIDTH = 830;
 const MARGIN = 16;
-/** Where the times end and the lanes begin. */
+/** The x coordinate at which the time column ends and the lanes begin. */
 const LANES_LEFT = 68;
-/** What all lanes share, and the least that one gets. */
+/** The width that is divided among the lanes, and the minimum width of one lane. */
 const LANES_WIDTH = 290;
 const LANE_MIN = 36;
 const TEXT_MIN = 370;
-/** Width of a character in a row, where the font has a fixed width, and a generous mean for sentences. */
+/**
+ * The width of a character in the monospace font of rows, and a generous average for the proportional font of
+ * sentences.
+ */
 const CHAR = 8.4;
 const PROSE_CHAR = 7.8;
 const LINE = 20;
-/** Above and below the lines of a row or a band. */
+/** The padding above and below the text of a row or of a scene's heading. */
 const PAD = 5;
 
 const PARTS: Readonly<Record<Part, string>> = {
@@ -40,7 +44,10 @@ const PARTS: Readonly<Record<Part, string>> = {
 const ROLES = { p: 'proposers', a: 'acceptors', l: 'learners' };
 const OWNERS = 5;
 
-/** The colour of each class on a light and on a dark page. Without CSS variables, which some viewers do not know. */
+/**
+ * The colour of each CSS class in light and dark mode. CSS variables are avoided, because some SVG viewers do not
+ * support them.
+ */
 const COLOURS: Readonly<Record<string, readonly [light: string, dark: string]>> = {
   paper: ['#ffffff', '#0d1117'],
   ink: ['#1c2330', '#e6eaf2'],
@@ -72,12 +79,12 @@ const STYLE = `
   ${fills(0)}
   @media (prefers-color-scheme: dark) { ${fills(1)} }`;
 
-/** Rows as they are: one scene, one step for each. */
+/** Converts rows to a single scene without a heading, with one step per row. */
 export function sceneOf(rows: readonly Row[]): Scene {
   return { steps: rows.map((row) => ({ ...row, from: [row.from], shaded: [] })) };
 }
 
-/** The SVG of these scenes, in their order. */
+/** Returns an SVG document that shows these scenes in order. */
 export function renderSvg(scenes: readonly Scene[], options: SvgOptions): string {
   return new SvgChart(scenes, options).draw();
 }
@@ -89,9 +96,12 @@ class SvgChart {
   readonly #laneWidth: number;
   readonly #textLeft: number;
   readonly #width: number;
-  /** Bars for the promises of several logs would say nothing. */
+  /**
+   * Whether lanes get coloured bars that show which proposer each acceptor has promised. Promises are per log, so bars
+   * are drawn only if all of them concern one log.
+   */
   readonly #hasBars: boolean;
-  /** The proposer that holds the promise of each acceptor, at the step that is being drawn. */
+  /** For each acceptor's lane, the proposer that it has promised as of the step being drawn. */
   readonly #owners = new Map<string, number>();
   readonly #out: string[] = [];
   /** The lower edge of what is drawn so far. */
@@ -164,14 +174,14 @@ class SvgChart {
     this.#text(LANES_LEFT - 6, y + 5, ms.toFixed(ms < 10_000 ? 1 : 0), 'dim', 'text-anchor="end"');
     this.#out.push(`<g class="${PARTS[step.part]}">`);
     this.#arrows(step, y);
-    // The length is given, so that another font cannot make a line longer than its room.
+    // Set textLength, so that a line cannot overflow if the viewer substitutes a wider font.
     for (const [at, line] of lines.entries())
       this.#text(this.#textLeft, y + 5 + at * LINE, line, 'words', `textLength="${fixed(line.length * CHAR)}"`);
     this.#out.push('</g>');
     this.#y += height;
   }
 
-  /** The pieces of all lanes behind one step. */
+  /** Draws the segment of every lane that lies behind the current step. */
   #lanes(shaded: readonly string[], height: number): void {
     for (const lane of this.#options.lanes) {
       const x = this.#x(lane);
@@ -182,7 +192,7 @@ class SvgChart {
     }
   }
 
-  /** A dot for each sender, an arrowhead for each receiver, and a line through them. */
+  /** Draws a dot for each sender, an arrowhead for each receiver, and a line that connects them. */
   #arrows(step: Step, y: number): void {
     const xs = (names: readonly string[]): number[] =>
       names.filter((lane) => this.#options.lanes.includes(lane)).map((lane) => this.#x(lane));
@@ -196,7 +206,7 @@ class SvgChart {
       this.#out.push(`<path d="M${fixed(x)} ${fixed(y)} l${x > (from[0] ?? 0) ? '-11' : '11'} -5.5 v11 Z"/>`);
   }
 
-  /** Explains only what the picture has. */
+  /** Draws a legend of the colours that actually appear in the chart. */
   #legend(): void {
     const steps = this.#steps;
     const owners = new Set(this.#hasBars ? steps.flatMap(({ promisedTo }) => promisedTo ?? []) : []);

@@ -1,6 +1,9 @@
 import { columnsOf, showLine } from '../../../shared/ops/text.ts';
 
-/** Lines of at most `width` columns; those after the first leave room for `indent`. Only a word that is longer than a line is cut. */
+/**
+ * Wraps text into lines of at most `width` columns. Lines after the first are shorter by `indent`. A word is split only
+ * if it is longer than a line.
+ */
 export function wrapWords(text: string, width: number, indent = 0): string[] {
   const lines: string[] = [];
   let rest = showLine(text);
@@ -14,7 +17,7 @@ export function wrapWords(text: string, width: number, indent = 0): string[] {
   }
 }
 
-/** The length of the beginning that fits into so many columns. The first character always does. */
+/** Returns the length of the longest prefix that fits in `columns`. The prefix always includes the first character. */
 function lengthWithin(text: string, columns: number): number {
   let [length, used] = [0, 0];
   for (const character of text) {

@@ -1,4 +1,4 @@
-/** The keys that a backup has for a time or a revision. */
+/** Reads the keys that a store had at a past time or revision from a backup, for `kv undo`. */
 import type { Point } from '../../../shared/backup/route.ts';
 import { logOfStore, withStoreAt } from '../../../shared/backup/store-at.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -20,11 +20,11 @@ interface Wanted {
   readonly where: string;
   readonly point: Point;
   readonly span: Span;
-  /** Of the store that is to be written. */
+  /** The id of the running store that the undo will write to. */
   readonly storeId: bigint;
 }
 
-/** Lends the keys to `use`. */
+/** Replays the backup and passes the keys in `span` to `use`. The keys can be read only until `use` settles. */
 export function withKeysOfBackup<T>(
   { where, point, span, storeId }: Wanted,
   options: FromOptions,
@@ -35,7 +35,8 @@ export function withKeysOfBackup<T>(
     const question = { ...(await workOf(options, io)), store: options.store, point };
     const log = await logOfStore(catalog, question);
     const number = String(storeNumber(log));
-    // With a forgotten --store or --endpoint, all keys would be replaced by those of another store.
+    // Refuse the backup of a different store. Otherwise a forgotten --store or --endpoint would replace all keys with
+    // those of another store.
     if (storeIdOf(catalog.cluster, log) !== storeId && options.otherStore !== true)
       throw new SynodError(
         'FAILED_PRECONDITION',

@@ -1,4 +1,4 @@
-/** What the history of a running store says about its keys. */
+/** Reads past keys and revisions from the history of a running store, for `kv undo`. */
 import { hasReason, SynodError } from '../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { pagesOf } from '../../../shared/client/store/keys.ts';
@@ -29,7 +29,10 @@ export async function* keysAt(
   }
 }
 
-/** The revision that the store had at a time. */
+/**
+ * Returns the revision that the store had at a given time. Throws OUT_OF_RANGE if its history does not reach back that
+ * far.
+ */
 export async function findRevisionAt(client: StoreClient, unixMs: number, signal: AbortSignal): Promise<number> {
   const revision = await visitRevisionsSince(client, unixMs, signal, () => undefined);
   if (revision !== undefined) return revision;
@@ -39,7 +42,10 @@ export async function findRevisionAt(client: StoreClient, unixMs: number, signal
   );
 }
 
-/** The keys that were put or deleted after one revision and up to another, with one character for each byte. */
+/**
+ * Returns the keys that were put or deleted after revision `after` and up to `until`, as strings with one character per
+ * byte.
+ */
 export async function listWrittenKeys(
   client: StoreClient,
   span: Span,
@@ -47,13 +53,13 @@ export async function listWrittenKeys(
   signal: AbortSignal,
 ): Promise<Set<string>> {
   const keys = new Set<string>();
-  // A watch from a future revision would hear nothing until the next write.
+  // Return early for an empty range: a watch from a future revision would block until the next write.
   if (after >= until) return keys;
   for await (const { events } of watch(client, span, { from: after + 1n, until, signal })) {
     for (const { kv } of events) if (kv !== undefined) keys.add(keyToText(kv.key));
     if ((events.at(-1)?.kv?.modRevision ?? 0n) >= until) break;
   }
-  // The watch also ends at Ctrl-C, and then keys are missing.
+  // Ctrl-C also ends the watch, and the incomplete set must not be returned.
   signal.throwIfAborted();
   return keys;
 }

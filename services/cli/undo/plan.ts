@@ -1,4 +1,7 @@
-/** What brings keys back to what they were: two lists in the order of their keys, compared as they pass. */
+/**
+ * Computes the writes that return keys to a past state, by comparing two sorted streams of keys: the past and the
+ * present.
+ */
 import { bytesEqual, compareBytes } from '../../../shared/base/batch.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { keyToText } from '../../../shared/kv/bounds.ts';
@@ -6,10 +9,12 @@ import { encoded } from '../../../shared/wire/encoded.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 
-/** In the order of their bytes. */
+/** A stream of keys, sorted by their bytes. */
 export type Keys = AsyncIterable<KeyValue> | Iterable<KeyValue>;
 
-/** One key that differs. Undefined: it is not there. */
+/**
+ * A key that differs between past and present. `past` or `present` is undefined if the key does not exist at that time.
+ */
 interface Difference {
   readonly key: Uint8Array;
   readonly past: KeyValue | undefined;
@@ -17,23 +22,32 @@ interface Difference {
 }
 
 export interface Step extends Difference {
-  /** The key stays as it is with `skip`, because its lease has ended, and with `keep`, because it was written again later. */
+  /**
+   * What to do with the key. Two types leave it unchanged: `skip`, because its past lease has ended, and `keep`,
+   * because it was written again later.
+   */
   readonly type: 'create' | 'change' | 'delete' | 'skip' | 'keep';
-  /** Whether the lease that it had is gone. */
+  /** Whether the lease that the key had in the past has ended. */
   readonly hasLeaseEnded: boolean;
 }
 
-/** Of one transaction, well within the limits of a store and of etcd. */
+/** Maximum size of one transaction, well below the limits of both Synod and etcd. */
 const BATCH = { keys: 100, bytes: 512 * 1024 };
 
 export interface Lists {
   readonly past: Keys;
   readonly present: AsyncIterable<KeyValue>;
-  /** If `present` is of an earlier revision, this has the keys that were written since. */
+  /**
+   * If `present` was read at an earlier revision than the current one, the keys that were written since. These are left
+   * unchanged.
+   */
   readonly rewritten?: ReadonlySet<string>;
 }
 
-/** In batches that fit into a transaction. `withoutLease`: keys whose lease has ended come back without one. */
+/**
+ * Yields the steps of an undo in batches that each fit into a transaction. With `withoutLease`, a key whose lease has
+ * ended is restored without a lease instead of being skipped.
+ */
 export async function* planSteps(
   client: StoreClient,
   lists: Lists,
@@ -47,9 +61,10 @@ export async function* planSteps(
         return [{ ...difference, type: 'keep', hasLeaseEnded: false }];
       if (past === undefined) return [{ ...difference, type: 'delete', hasLeaseEnded: false }];
       const hasLeaseEnded = ended.has(past.lease);
-      // Only the lease differs, and that cannot come back.
+      // The key differs only in its lease, and an ended lease cannot be restored, so there is nothing to do.
       if (hasLeaseEnded && present !== undefined && bytesEqual(past.value, present.value)) return [];
-      // Without its lease, a lock would be held for ever, and a dead service would stay listed.
+      // Skip the key by default: restored without its lease, a lock would be held forever, and a dead service would
+      // stay registered.
       if (hasLeaseEnded && !withoutLease) return [{ ...difference, type: 'skip', hasLeaseEnded }];
       return [{ ...difference, type: present === undefined ? 'create' : 'change', hasLeaseEnded }];
     });
@@ -77,7 +92,9 @@ async function* differencesOf(
     yield differenceOf(present.key, undefined, present);
 }
 
-/** With copies: a view would keep the whole page that it came in. */
+/**
+ * Builds a difference from copies of the bytes. The originals are views that would keep their whole response in memory.
+ */
 function differenceOf(key: Uint8Array, past: KeyValue | undefined, present: KeyValue | undefined): Difference {
   const copyOf = (kv: KeyValue): KeyValue => KeyValue.decode(encoded(KeyValue, kv));
   return { key: Buffer.from(key), past: past && copyOf(past), present: present && copyOf(present) };
@@ -87,7 +104,8 @@ async function* batchesOf(all: AsyncIterable<Difference>): AsyncGenerator<Differ
   let batch: Difference[] = [];
   let bytes = 0;
   for await (const each of all) {
-    // A transaction names each key twice. The present value is not sent, but it is in memory.
+    // The key is sent twice, in the condition and in the write. The present value is not sent, but counts because it
+    // occupies memory.
     const size = 2 * each.key.length + Math.max(each.past?.value.length ?? 0, each.present?.value.length ?? 0);
     if (batch.length === BATCH.keys || (batch.length > 0 && bytes + size > BATCH.bytes)) {
       yield batch;

@@ -1,6 +1,6 @@
 /**
- * Transactions that wait on disk while a person decides. So exactly what was shown is written, however much it is, and
- * even if the history is compacted meanwhile.
+ * Buffers the transactions of an undo in a temporary file while the user is asked to confirm. This way exactly the
+ * changes that were shown are written, however large they are, even if the history is compacted meanwhile.
  */
 import { randomUUID } from 'node:crypto';
 import { open, unlink } from 'node:fs/promises';
@@ -20,7 +20,7 @@ export class Spool {
     this.#file = file;
   }
 
-  /** The file loses its name at once, so no value stays behind, however the process ends. */
+  /** Creates the file and unlinks it immediately, so that no values are left on disk, even if the process crashes. */
   static async open(): Promise<Spool> {
     const path = join(tmpdir(), `synod-undo-${randomUUID()}`);
     const file = await open(path, 'wx+', 0o600).catch(unusable);

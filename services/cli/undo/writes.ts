@@ -1,4 +1,4 @@
-/** The writes of an undo. Each has a condition: that its key is still as it was when it was shown. */
+/** Performs the writes of an undo. Each write is conditional on its key being unchanged since the plan was shown. */
 import { hasReason } from '../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { isTooLarge } from '../../../shared/client/store/keys.ts';
@@ -10,7 +10,7 @@ export type WriteFailure = 'changed' | 'lease-ended' | 'too-large';
 
 export type Written = { readonly count: number } | { readonly key: Uint8Array; readonly hindrance: WriteFailure };
 
-/** Each condition stands at the same index as its write. */
+/** Builds a transaction in which `compare[i]` is the condition for `success[i]`. `write` relies on this to split it. */
 export function buildTransaction(steps: readonly Step[]): rpc.TxnRequest {
   const writes = steps.filter(({ type }) => type !== 'skip' && type !== 'keep');
   return { compare: writes.map(conditionOf), success: writes.map(writeOf), failure: [] };
@@ -32,7 +32,10 @@ function writeOf({ key, past, hasLeaseEnded }: Step): rpc.RequestOp {
   return { request: { $case: 'requestPut', value } };
 }
 
-/** A transaction that one of its keys hinders is halved, until that key is alone. */
+/**
+ * Executes a transaction. If it fails because of some key, it is split in half recursively, so that all other keys are
+ * written and each failing key is reported.
+ */
 export async function* write(client: StoreClient, txn: rpc.TxnRequest): AsyncGenerator<Written, void, undefined> {
   const { compare, success } = txn;
   const [first] = compare;

@@ -1,4 +1,7 @@
-/** The line between one client and a test cluster. While it is cut, the client's calls fail as if the members were gone. */
+/**
+ * A gRPC interceptor that lets a test cut one client off from its cluster. While it is cut off, the client's calls fail
+ * as if the members were unreachable.
+ */
 import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { Interceptor, NextCall } from '@grpc/grpc-js';
 import { FAILED } from '../../../shared/rpc/call-error.ts';
@@ -14,7 +17,8 @@ export class ClientLine {
     return new InterceptingCall(call, {
       start: (metadata, listener, next) => {
         if (this.#isCut) {
-          // A call that is never started sends nothing, and has no listener of its own yet.
+          // The call is never started, so it sends nothing. It also has no listener attached yet, so deliver the status
+          // to the listener directly.
           call.cancelWithStatus(status.UNAVAILABLE, CUT_OFF);
           const ended = { code: status.UNAVAILABLE, details: CUT_OFF, metadata: new Metadata() };
           return void setImmediate(() => listener.onReceiveStatus(ended));

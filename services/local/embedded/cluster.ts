@@ -1,4 +1,4 @@
-/** What a user holds of an embedded cluster: its addresses, its clients, its end. */
+/** The object that `startCluster` returns, and the validation of its options. */
 import type { Interceptor } from '@grpc/grpc-js';
 import { CALLBACK, POSITIVE, whole } from '../../../shared/client/arguments.ts';
 import type { Kinds } from '../../../shared/client/arguments.ts';
@@ -77,7 +77,8 @@ export class EmbeddedCluster implements Cluster {
   }
 
   close(): Promise<void> {
-    // Clients release their leases first, or a lock would still be taken at the next start in this folder.
+    // Close the clients before the members, so that they can revoke their leases. Otherwise their locks would still be
+    // held at the next start in this data directory.
     return this.#members.close(this.#clients.splice(0).map((client) => client[Symbol.asyncDispose]()));
   }
 

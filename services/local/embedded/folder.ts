@@ -1,4 +1,7 @@
-/** The data directory of an embedded cluster: its record, and a directory for each acceptor and learner. */
+/**
+ * The data directory of an embedded cluster. It contains the cluster record, and a subdirectory for each acceptor and
+ * learner.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -11,10 +14,14 @@ import { establishRecord, readLocalRecord } from '../record.ts';
 import type { LocalRecord } from '../record.ts';
 import type { ClusterOptions } from './types.ts';
 
-/** The cluster in this folder, whose lock the caller holds. Without a folder, a new one that is kept nowhere. */
+/**
+ * Returns the record of the cluster in a data directory, and writes a new one if there is none. The caller must hold
+ * the directory's lock. For a cluster in memory, returns a new record without storing it.
+ */
 export function recordOf(folder: string | undefined, options: ClusterOptions): LocalRecord {
   const { acceptors = USUAL.acceptor, learners = USUAL.learner } = options;
-  // Ports are used again. With an id of its own, a cluster refuses calls that name the one that had them before.
+  // Give each cluster a random id. Ports are reused, and the id lets a cluster refuse calls meant for an earlier one on
+  // the same ports.
   const fresh = { cluster: `embedded-${newId().slice(0, 12)}`, quorum: MAJORITY, local: { acceptors, learners } };
   if (folder === undefined) return fresh;
   const record: LocalRecord = readLocalRecord(folder) ?? fresh;
@@ -31,8 +38,8 @@ export function recordOf(folder: string | undefined, options: ClusterOptions): L
 }
 
 /**
- * A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are
- * lost.
+ * Throws FAILED_PRECONDITION unless a majority of the acceptors and at least one learner still have their data. The
+ * majority is needed to replace the other acceptors, and the learner has the values that acceptors have trimmed.
  */
 function requireData(folder: string, { acceptors, learners }: LocalRecord['local']): void {
   const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
@@ -46,7 +53,8 @@ function requireData(folder: string, { acceptors, learners }: LocalRecord['local
     lostLearners.length < learners
       ? 'If they are gone, a learner\'s folder can make a new cluster: see "After losing a majority" in docs/run/backup.md. '
       : '';
-  // A restore keeps the id of the learner that it was made from.
+  // Look for a learner's directory beyond the configured count. A restore creates one if it was made from a learner
+  // with a high id.
   const unused = readdirSync(folder).find((name) => Number(/^learner-(\d+)$/.exec(name)?.[1]) > learners);
   const further =
     unused === undefined
@@ -58,7 +66,7 @@ function requireData(folder: string, { acceptors, learners }: LocalRecord['local
   );
 }
 
-/** The small files beside a learner's replica hold no values. */
+/** Whether a learner's directory has a non-empty LMDB file. Its other files contain no values, so they do not count. */
 function hasStore(folder: string): boolean {
   return (statSync(join(folder, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
 }

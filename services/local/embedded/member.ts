@@ -1,6 +1,6 @@
 /**
- * A member that runs in this process. It does for a role what `main.ts` does in a process, and outlives the role's
- * starts.
+ * A member that runs inside this process. It starts and stops its role as the role's `main.ts` does in a separate
+ * process. The same object, with its in-memory disk, is used across restarts of the role.
  */
 import { resolve } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -29,25 +29,28 @@ import { RunClock } from './run-clock.ts';
 import type { Machines } from './types.ts';
 
 export interface MemberOptions {
-  /** As text, by the names of docs/reference/settings.md. Each role takes those that it knows. */
+  /**
+   * The settings as strings, by their names in docs/reference/settings.md. Each role ignores those that it does not
+   * have.
+   */
   readonly settings: Readonly<Record<string, string | undefined>>;
   readonly isInMemory: boolean;
-  /** Whether the cluster was ready once. */
+  /** Whether the cluster has ever been ready. */
   readonly hasRun: () => boolean;
   readonly virtualTime: VirtualTime | undefined;
   readonly onLog: ((line: string) => void) | undefined;
-  /** The member has failed, and is being stopped. */
+  /** Called when the member has failed and is being stopped. */
   readonly onError: (error: SynodError) => void;
 }
 
-/** One start of a member. */
+/** A running instance of a member's role, from one start until its stop or kill. */
 export interface Run extends Pick<RunningProposer, 'host'>, Partial<Pick<RunningLearner, 'stores' | 'lost'>> {
   readonly proposer?: RunningProposer['node']['machine'];
   readonly end: (isKill: boolean) => Promise<void>;
 }
 
 export class Member implements Launched {
-  /** `acceptor-1` */
+  /** The member's name, such as `acceptor-1`. */
   readonly name: string;
   readonly member: Place;
   refusal: string | undefined;
@@ -59,7 +62,10 @@ export class Member implements Launched {
   #run: Run | undefined;
   #module: string | undefined;
   #machines: ReadonlyMap<string, StateMachine> | undefined;
-  /** The last start or end. Each waits for the one before, because they have the same ports and the same disk. */
+  /**
+   * The most recently queued start or end. These run one at a time, because successive runs use the same ports and
+   * disk.
+   */
   #last = Promise.resolve();
 
   constructor(place: Place, options: MemberOptions) {
@@ -72,18 +78,21 @@ export class Member implements Launched {
     this.#log = createLogger({ role, id, level: onLog === undefined ? 'silent' : 'info', destination });
   }
 
-  /** Undefined while the member is down. */
+  /** The running instance of the role, or undefined while the member is down. */
   get run(): Run | undefined {
     return this.#run;
   }
 
-  /** A learner has these from its next start on. Throws INVALID_ARGUMENT for an object that is no state machine. */
+  /**
+   * Sets the state machines that a learner uses from its next start on. Throws INVALID_ARGUMENT if an object is not a
+   * state machine.
+   */
   useMachines(machines: Machines | undefined): void {
     this.#machines = typeof machines === 'object' ? withOwnMachines(machines, 'the option machines') : undefined;
     this.#module = typeof machines === 'string' ? resolve(machines) : undefined;
   }
 
-  /** Resolves when the member serves. Does nothing if it runs. */
+  /** Starts the role, and resolves when it accepts connections. Does nothing if it is already running. */
   start(): Promise<void> {
     return this.#inOrder(async () => {
       if (this.#run !== undefined) return;
@@ -102,8 +111,8 @@ export class Member implements Launched {
   }
 
   /**
-   * A missing module does not count: no wait brings it, and such a learner serves all other logs. Nor does a member
-   * that is down.
+   * Resolves with the failed readiness checks, or undefined if there are none or the member is down. A missing state
+   * machine module is ignored: waiting would not help, and the learner serves all other logs.
    */
   whyNotReady(): Promise<string | undefined> {
     const failed = (this.#run?.host.failedChecks() ?? []).flatMap(({ name, text }) => (name === 'modules' ? [] : text));
@@ -111,13 +120,19 @@ export class Member implements Launched {
     return Promise.resolve(failed.length === 0 ? undefined : failed.join('; '));
   }
 
-  /** The last end. Timers and the user may hold on to the member for long, and must not keep its journal in memory. */
+  /**
+   * Stops the member for good, and frees its in-memory journal. Timers and the user's code may reference this object
+   * long afterwards.
+   */
   stop(): Promise<void> {
-    // Proposers have nothing to save, and nobody to hand their logs to.
+    // A proposer is killed instead of shut down: it has nothing to save, and no peer is left to take over its logs.
     return this.end(this.member.role === 'proposer').finally(() => this.#disk.wipe());
   }
 
-  /** Ends the member in order, or at once as a killed process ends. Does nothing if it is down. */
+  /**
+   * Shuts the role down gracefully, or with `isKill` abruptly, like a killed process. Does nothing if the member is
+   * down.
+   */
   end(isKill: boolean): Promise<void> {
     return this.#inOrder(async () => {
       const run = this.#run;
@@ -132,13 +147,16 @@ export class Member implements Launched {
     return done;
   }
 
-  /** Where a process would exit, only this member ends. */
+  /**
+   * Returns the role's logger and failure callbacks. A failure that would exit a standalone process stops only this
+   * member.
+   */
   #ports(): RolePorts {
     let hasFailed = false;
     const fail = (reason: string, cause?: unknown): void => {
       if (hasFailed) return;
       hasFailed = true;
-      // What failed once may fail again on the way out. The first reason is the one that counts.
+      // The same cause may make the shutdown fail too. Ignore that, and report only the original error.
       this.end(true).catch(() => undefined);
       const detail = cause instanceof Error && !reason.includes(cause.message) ? `: ${cause.message}` : '';
       const text = `${this.name} has failed and is stopped: ${reason}${detail}`;

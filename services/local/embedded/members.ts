@@ -1,4 +1,4 @@
-/** A local cluster whose members run in this process. */
+/** Starts, monitors and stops the members of an embedded cluster, which all run in this process. */
 import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
@@ -20,15 +20,18 @@ import { Member } from './member.ts';
 import type { MemberOptions } from './member.ts';
 import type { ClusterOptions } from './types.ts';
 
-/** How long members may take to become ready, and how often they are looked at. Milliseconds. */
+/** How long members may take to become ready, and how often they are polled. Milliseconds. */
 const WAIT_MS = 60_000;
 const LOOK_MS = 10;
 /** How long a start waits for the other learners once one is ready. Milliseconds. */
 const LAGGARDS_MS = 10_000;
-/** No operator compacts the store of an embedded cluster. */
+/**
+ * The default number of revisions to keep. An embedded cluster must compact its store by itself, because it has no
+ * operator.
+ */
 const KEEP_REVISIONS = 10_000;
 
-/** What only a cluster for tests has. */
+/** The features that only `synod/testing` turns on: injected faults and a virtual clock. */
 export interface Abilities {
   readonly hasFaults: boolean;
   readonly virtualTime?: MemberOptions['virtualTime'];
@@ -43,11 +46,11 @@ export class Members {
   #isStarted = false;
 
   /**
-   * Resolves when the members are ready. A cluster that has run before may go on without its learners being ready.
-   * After a rejection nothing is left running.
+   * Starts the members, and resolves when they are ready. For a cluster that has run before, it may resolve although
+   * learners are not ready. After a rejection, nothing is left running.
    */
   static async start(options: ClusterOptions, abilities: Abilities): Promise<Members> {
-    // The process may change its working directory before a member restarts.
+    // Make the path absolute, because the process may change its working directory before a member restarts.
     const data = options.data === undefined ? undefined : resolve(options.data);
     const held = new Held();
     let members: Members | undefined;
@@ -84,14 +87,15 @@ export class Members {
     this.#held = held;
     this.#launcher = launcher;
     this.#onError = onError;
-    // Whatever is not named here has the default of production.
+    // All settings that are not listed here keep their production defaults.
     const own = {
       secret: plan.secret,
       faults: String(options.hasFaults),
       'store.keep.revisions': String(keepRevisions),
-      // The smallest there is: a segment is filled before it is used, in memory too.
+      // Use the smallest allowed segment size. Segments are preallocated, which takes memory if the disk is in memory.
       'journal.segment.bytes': '16MiB',
-      // No operator could replace an acceptor whose folder is lost: the start waits for it.
+      // Replace an acceptor with a lost data directory automatically, since there is no operator to do it. The start
+      // waits for this.
       'replace.after': '1s',
     };
     const common = {
@@ -108,15 +112,15 @@ export class Members {
     for (const member of this.all) member.useMachines(machines);
   }
 
-  /** Acceptors, proposers, learners. */
+  /** All members: first the acceptors, then the proposers, then the learners. */
   get all(): readonly Member[] {
     return this.#launcher.members;
   }
 
-  /** Before the cluster is handed out, this makes the start fail. */
+  /** Reports a failure. During the start, this makes the start reject; afterwards, it calls the user's `onError`. */
   fail(error: SynodError): void {
     if (!this.#isStarted) this.#launcher.fail(error);
-    // The role that reports it must not see what the user's function throws.
+    // Call `onError` in a microtask, so that an exception from it cannot propagate into the failing role.
     else queueMicrotask(() => this.#onError(error));
   }
 
@@ -125,13 +129,13 @@ export class Members {
     if (this.#held.isReleased) throw new SynodError('FAILED_PRECONDITION', 'the cluster is closed');
   }
 
-  /** Resolves when all members that run are ready, or lack only a module. */
+  /** Resolves when all running members are ready, or lack only a state machine module. */
   ready(timeoutMs: number): Promise<void> {
     const running = this.all.filter(({ run }) => run !== undefined);
     return this.#launcher.wait(running, { ...patienceOf(timeoutMs), check: () => this.requireOpen() });
   }
 
-  /** Resolves with the first thing that `look` finds; with undefined after `timeoutMs`. */
+  /** Polls `look` until it returns a value, and resolves with that value. Resolves with undefined after `timeoutMs`. */
   async waitFor<T>(look: () => T | undefined, timeoutMs: number): Promise<T | undefined> {
     const end = performance.now() + timeoutMs;
     for (;;) {
@@ -142,14 +146,18 @@ export class Members {
     }
   }
 
-  /** `lastWork`: what still needs the members. */
+  /**
+   * Waits for the promises in `lastWork` to settle, then stops the members and releases the ports and the data
+   * directory.
+   */
   close(lastWork: readonly Promise<void>[] = []): Promise<void> {
     if (!this.#held.isReleased) this.#held.add(() => Promise.allSettled(lastWork));
     return this.#held.release();
   }
 
   async #start(): Promise<void> {
-    // One bad log can keep a learner from ever being ready, and only a running cluster can end that log.
+    // An existing cluster may start although learners are not ready. One broken log can keep a learner from ever
+    // becoming ready, and removing that log requires a running cluster.
     const withoutLaggards: Patience = {
       ...patienceOf(WAIT_MS + LAGGARDS_MS),
       laggardsMsMax: LAGGARDS_MS,
@@ -167,12 +175,12 @@ export class Members {
   }
 
   /**
-   * Acceptors take an empty folder in place of a lost one by themselves, but never take the lost one back: no wait
-   * helps.
+   * Throws if an acceptor runs on a data directory that an earlier start has replaced. The cluster adopts an empty
+   * directory automatically, but never takes the old one back, so waiting would not help.
    */
   #requireNoneReplaced(ready: readonly Launched[]): void {
-    // Once a learner is ready, the acceptor has had time to hear of a later configuration, which may name its disk
-    // again.
+    // Decide only once a learner is ready. By then the acceptor has had time to receive a newer configuration, which
+    // may include its disk again.
     if (!ready.some(({ member }) => member.role === 'learner')) return;
     const replaced = this.all.find(({ standby }) => standby?.wasReplaced === true);
     if (replaced === undefined) return;
@@ -182,7 +190,10 @@ export class Members {
     );
   }
 
-  /** Learners are ready without such logs, and an empty folder that an earlier start made passes for one with data. */
+  /**
+   * Warns about logs for which no learner has all values. Nothing else reveals this: learners report ready without such
+   * logs, and a learner's directory that an earlier start recreated empty passes the check for lost data.
+   */
   #warnOfLostLogs(): void {
     const lost = this.all.flatMap(({ run }) => run?.lost?.() ?? []);
     const [first, ...more] = new Set(lost.filter((log) => !isProbeLog(log)));
@@ -202,7 +213,10 @@ function patienceOf(readyMsMax: number): Patience {
   return { readyMsMax, onLate, needed: ['acceptor', 'proposer'], lookMs: LOOK_MS };
 }
 
-/** An error of the system, for a file in the cluster's folder, becomes a SynodError. */
+/**
+ * Converts a file system error for a path inside the data directory to a SynodError. Other errors are returned
+ * unchanged.
+ */
 function inWords(error: unknown, data: string | undefined): unknown {
   const path = error instanceof SynodError ? undefined : (error as NodeJS.ErrnoException | undefined)?.path;
   if (data === undefined || path?.startsWith(data) !== true) return error;
@@ -212,8 +226,8 @@ function inWords(error: unknown, data: string | undefined): unknown {
 const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
 
 /**
- * An acceptor's advice is for an operator. Here the others do not run, and "the data directory" would be taken for that of
- * the whole cluster.
+ * Adapts the error of an acceptor that refuses to run to an embedded cluster. Its usual advice assumes that the other
+ * acceptors keep running, and a user would read "the data directory" as that of the whole cluster.
  */
 function withWayOut(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
@@ -225,7 +239,10 @@ function withWayOut(error: unknown, data: string | undefined): unknown {
   return new SynodError(error.code, `${cause}. ${way}`, error.outcome, error);
 }
 
-/** Roles log in the middle of their steps, and take an exception there for a broken rule. */
+/**
+ * Wraps the user's `onLog` so that it cannot throw into a role, which would treat the exception as a fatal bug. Only
+ * its first failure is reported to `onError`.
+ */
 function guarded(onLog: ClusterOptions['onLog'], onError: (error: Error) => void): MemberOptions['onLog'] {
   if (onLog === undefined) return undefined;
   let hasThrown = false;

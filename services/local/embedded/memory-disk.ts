@@ -1,14 +1,16 @@
 /**
- * A disk in memory that keeps what a real one keeps, and no more: beside what a process sees there is what would
- * survive a loss of power. Everything happens at the call, promises settle in microtasks, and chance comes from a
- * seeded source, so that runs repeat exactly. An embedded cluster without a folder keeps its journals here; so do the
- * simulator and the journal's tests.
+ * An in-memory disk that models durability. For each file it tracks both the bytes that a process reads and the bytes
+ * that would survive a power loss.
+ *
+ * Operations take effect when they are called, promises settle in microtasks, and randomness comes from a seeded
+ * generator, so runs are reproducible. The simulator, the journal's tests, and embedded clusters without a data
+ * directory keep their journals on it.
  */
 import type { Disk, DiskFile, OpenMode } from '../../../shared/base/disk.ts';
 
 const SECTOR = 512;
 
-/** A seeded source of chance. */
+/** A seeded random number generator. */
 interface Prng {
   chance(probability: number): boolean;
   pick<T>(items: readonly T[]): T;
@@ -18,17 +20,18 @@ export interface DiskOp {
   readonly kind:
     'list' | 'open' | 'rename' | 'remove' | 'sync-folder' | 'size' | 'read' | 'write' | 'sync' | 'truncate' | 'close';
   readonly name: string;
-  /** Which operation of this disk it is, from 0. */
+  /** The index of this operation among all operations on the disk, from 0. */
   readonly number: number;
 }
 
 interface Inode {
-  /** What a process reads. */
+  /** The contents that a process reads. */
   current: Uint8Array;
-  /** What survives a loss of power. */
+  /** The contents that survive a power loss. */
   durable: Uint8Array;
   /**
-   * Sectors that the next sync makes durable. A failed sync forgets them, as real systems do: they stay readable only.
+   * The sectors that the next sync will make durable. A failed sync clears this set, as real kernels do, so those
+   * writes stay readable but never become durable.
    */
   dirty: Set<number>;
 }
@@ -41,17 +44,23 @@ type NameOp =
 type Names = Map<string, Inode>;
 
 export class MemoryDisk implements Disk {
-  /** Returns the error with which an operation fails, if it is to fail. A failed write leaves half of its bytes. */
+  /**
+   * A hook for injecting faults: returns the error with which an operation should fail, or undefined. A failed write
+   * still writes half of its bytes.
+   */
   fault: (op: DiskOp) => Error | undefined = () => undefined;
-  /** Called before an operation; it waits for the promise, if one is returned. */
+  /** A hook that is called before each operation. If it returns a promise, the operation waits for it. */
   gate: (op: DiskOp) => Promise<void> | undefined = () => undefined;
-  /** Called after something became durable. */
+  /** A hook that is called after each successful sync of a file or of the directory. */
   onDurable: (op: DiskOp) => void = () => undefined;
-  /** Bytes that all files together may have; more fails with ENOSPC. */
+  /** Maximum total size of all files in bytes. A write beyond it fails with ENOSPC. */
   capacity = Infinity;
-  /** From this operation on the process is dead: nothing happens any more and no promise settles. */
+  /**
+   * The index of the operation at which the simulated process dies. If that operation is a write, it still takes
+   * effect. Later operations do nothing, and no promise settles from then on.
+   */
   diesAt = Infinity;
-  /** Operations so far. */
+  /** The number of operations so far. */
   operations = 0;
 
   #names: Names;
@@ -60,7 +69,9 @@ export class MemoryDisk implements Disk {
   #dead = false;
   readonly #mayCrash: boolean;
 
-  /** `mayCrash`: false saves the second copy of every file, which only a loss of power needs. */
+  /**
+   * With `mayCrash: false`, no durable copy of the files is kept. That halves the memory, but `crash` cannot be used.
+   */
   constructor({ mayCrash = true } = {}) {
     this.#mayCrash = mayCrash;
     this.#names = new Map();
@@ -72,7 +83,8 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * Kills the process; the machine lives on, so all that was written can be read. Returns the disk for the next start.
+   * Simulates killing the process. The machine keeps running, so unsynced writes stay readable. Returns the disk to use
+   * for the next start.
    */
   kill(): MemoryDisk {
     this.#dead = true;
@@ -85,7 +97,8 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * Cuts the power: of what was not synced, sectors and names survive by chance. Returns the disk for the next start.
+   * Simulates a power loss: each unsynced sector and directory change survives at random. Returns the disk to use for
+   * the next start.
    */
   crash(prng: Prng): MemoryDisk {
     this.#dead = true;
@@ -104,7 +117,7 @@ export class MemoryDisk implements Disk {
     return next;
   }
 
-  /** A disk with the same files, all of it durable: an image to damage. */
+  /** Returns a copy of the disk with all current contents made durable, for example for a test to corrupt. */
   clone(): MemoryDisk {
     const next = new MemoryDisk();
     for (const [name, inode] of this.#names) {
@@ -115,17 +128,20 @@ export class MemoryDisk implements Disk {
     return next;
   }
 
-  /** The bytes of a file as a process reads them; changing them changes the file. */
+  /** Returns the current bytes of a file, not a copy: modifying them modifies the file. */
   bytesOf(name: string): Uint8Array {
     return this.#inode(name).current;
   }
 
-  /** What a loss of power now would leave of a file, undefined when its name would be gone. Not to be changed. */
+  /**
+   * Returns the bytes of a file that are certain to survive a power loss, or undefined if its name is not durable. The
+   * caller must not modify them.
+   */
   durableOf(name: string): Uint8Array | undefined {
     return this.#durableNames.get(name)?.durable;
   }
 
-  /** The names that a loss of power now would leave. */
+  /** Returns the file names that are certain to survive a power loss. */
   durableNames(): Iterable<string> {
     return this.#durableNames.keys();
   }
@@ -135,36 +151,38 @@ export class MemoryDisk implements Disk {
     return this.#names.get(name)?.dirty.size ?? 0;
   }
 
-  /** Bytes that all files together have. */
+  /** The total size of all files in bytes. */
   get used(): number {
     let used = 0;
     for (const each of this.#names.values()) used += each.current.length;
     return used;
   }
 
-  /** A disk with what a loss of power now would leave: a copy that can be put back later. */
+  /**
+   * Returns a copy of the disk with only its durable contents. A test can use it later as an outdated copy of the disk.
+   */
   image(): MemoryDisk {
     const next = new MemoryDisk();
     for (const [name, inode] of this.#durableNames) next.put(name, inode.durable);
     return next;
   }
 
-  /** Puts a file there, durably. */
+  /** Creates or replaces a file, and makes it durable immediately. */
   put(name: string, bytes: Uint8Array): void {
     const inode: Inode = { current: new Uint8Array(bytes), durable: new Uint8Array(bytes), dirty: new Set() };
     this.#names.set(name, inode);
     this.#durableNames.set(name, inode);
   }
 
-  /** Takes a file away, durably. */
+  /** Removes a file, and makes the removal durable immediately. */
   drop(name: string): void {
     this.#names.delete(name);
     this.#durableNames.delete(name);
   }
 
-  /** Frees the memory of all files, also of those that somebody still holds. */
+  /** Frees the memory of all files, even if open handles still reference them. */
   wipe(): void {
-    // A removed file is kept until the folder is synced.
+    // Pending directory operations can still reference a removed file, until the directory is synced.
     const linked = this.#pending.flatMap((op) => (op.kind === 'unlink' ? [] : [op.inode]));
     for (const inode of [...this.#names.values(), ...this.#durableNames.values(), ...linked])
       inode.current = inode.durable = new Uint8Array(0);
@@ -260,7 +278,7 @@ export class MemoryDisk implements Disk {
           const bytes = new Uint8Array(size);
           bytes.set(inode.current.subarray(0, size));
           inode.current = bytes;
-          // Kept simple: a new size is durable at once, the bytes within it are not.
+          // As a simplification, the new size is durable immediately. Unsynced bytes within that size are not.
           const durable = new Uint8Array(size);
           durable.set(inode.durable.subarray(0, size));
           inode.durable = durable;
@@ -290,7 +308,7 @@ export class MemoryDisk implements Disk {
     if (op.number >= this.diesAt) this.#dead = true;
     const wait = this.#dead ? undefined : this.gate(op);
     if (wait !== undefined) await wait;
-    // A dead process learns nothing any more.
+    // Once the process is dead, no operation ever completes.
     if (this.#dead) {
       if (op.number === this.diesAt && kind === 'write') act();
       return new Promise<T>(() => undefined);
@@ -306,7 +324,7 @@ export class MemoryDisk implements Disk {
   }
 }
 
-/** An error as the system gives it. */
+/** Creates an error with a `code`, like those of `node:fs`. */
 export function diskError(code: string, message: string): Error {
   return Object.assign(new Error(`${code}: ${message}`), { code });
 }
@@ -327,8 +345,8 @@ function applyName(names: Names, op: NameOp): void {
 }
 
 /**
- * The same bytes, with zeros up to `size`. It leaves room behind them: a segment grows in many pieces, and each would
- * copy all before it.
+ * Extends `bytes` with zeros to `size`. The buffer's capacity is doubled when needed, because a journal segment grows
+ * in many small writes, and copying at each would take quadratic time.
  */
 function grown(bytes: Uint8Array, size: number): Uint8Array {
   if (size <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, size);

@@ -1,6 +1,6 @@
 /**
- * The disk of a replica in memory, for embedded clusters, the simulator and tests. A `MemoryDisk` outlives the replicas that are opened
- * on it, and `crash` takes back the transactions that were not flushed.
+ * An in-memory disk for a learner's replica, used by embedded clusters, the simulator and tests. A `MemoryDisk`
+ * outlives the replicas that are opened on it, and `crash` rolls back the transactions that were not flushed.
  */
 import { createHash } from 'node:crypto';
 import { BTree } from '../../../shared/base/btree.ts';
@@ -19,7 +19,7 @@ export function openMemoryReplica(disk: MemoryDisk, options: Omit<ReplicaOptions
   return Replica.open(disk.rows(), { ...options, newHash: () => createHash('sha256') });
 }
 
-/** Applies batches to their end, and brings them to disk. */
+/** Applies the batches completely, and then saves the replica. */
 export async function applyAll(replica: Replica, batches: readonly ChosenBatch[]): Promise<void> {
   for (const batch of batches) for (const _pause of replica.apply(batch));
   await replica.save();
@@ -36,11 +36,11 @@ export class MemoryDisk {
   flushes: Promise<void> = Promise.resolve();
   space: Space = { left: Infinity, reserve: 0 };
   #tree: Tree = new BTree(undefined, compareKeys);
-  /** The rows as they were before each transaction that was not flushed, the oldest first. */
+  /** A snapshot of the rows from before each unflushed transaction, oldest first. */
   #unflushed: Tree[] = [];
   #incarnation = 0;
 
-  /** The disk for one replica. That of the replica before it no longer takes writes. */
+  /** Returns a handle to the disk for a new replica. Writes through any earlier handle fail from then on. */
   rows(): RowDisk {
     const incarnation = ++this.#incarnation;
     const requireWritable = (): void => {
@@ -80,27 +80,30 @@ export class MemoryDisk {
       },
       fileUse: { used: 0, free: 0 },
       *checkKeys() {
-        // No damage can move a key in memory.
+        // Nothing to check: keys in memory cannot get out of order through corruption.
       },
       shrink: () => Promise.resolve(),
     };
   }
 
-  /** Ends the replica that uses the disk, and loses what was not flushed; with `prng`, by chance only the latest part of that. */
+  /**
+   * Simulates a power loss: invalidates the current handle and rolls back all unflushed transactions. With `prng`, a
+   * random number of the oldest ones survive.
+   */
   crash(prng?: { below(below: number): number }): void {
     this.#incarnation++;
     this.#tree = this.#unflushed[prng?.below(this.#unflushed.length + 1) ?? 0] ?? this.#tree;
     this.#unflushed = [];
   }
 
-  /** Ends the replica that uses the disk as a kill does: what was committed stays. */
+  /** Simulates killing the process: invalidates the current handle, but keeps all committed transactions. */
   kill(): void {
     this.#incarnation++;
   }
 
   /**
-   * Changes rows behind the replica's back. `visit` returns the new value, which gets a right checksum; an empty one for a wrong
-   * checksum; or undefined to remove the row.
+   * Corrupts rows without the replica's knowledge. `visit` is called for each row, and returns its new value, which
+   * gets a valid checksum; an empty value, to make the row fail its checksum; or undefined, to delete the row.
    */
   damage(visit: (key: Uint8Array, value: Uint8Array) => Uint8Array | undefined): void {
     for (const { key, value: sealed } of this.#tree.valuesArray()) {

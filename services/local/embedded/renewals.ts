@@ -1,13 +1,13 @@
 /**
- * Keeps the renewals of all learners apart from advances of the virtual clock. An advance takes several steps, and must
- * count as one.
+ * A read-write lock between lease renewals, at all learners, and advances of the virtual clock. An advance takes
+ * several steps, and must appear atomic to renewals.
  */
 export class Renewals {
   readonly #underWay = new Set<Promise<unknown>>();
-  /** Resolves at the end of the advance that runs or waits. */
+  /** Set while an advance is running or waiting to run. Resolves when that advance ends. */
   #held: Promise<unknown> | undefined;
 
-  /** Runs one renewal, while no advance does. */
+  /** Runs a renewal, after waiting for any advance to end. */
   readonly renewing = async <T>(renew: () => Promise<T>): Promise<T> => {
     while (this.#held !== undefined) await this.#held;
     const renewal = renew().finally(() => this.#underWay.delete(renewal));
@@ -15,7 +15,9 @@ export class Renewals {
     return renewal;
   };
 
-  /** Runs an advance, once the renewals under way have ended. One call at a time. */
+  /**
+   * Runs an advance after the renewals in progress have ended, and blocks new ones meanwhile. Calls must not overlap.
+   */
   without(advance: () => Promise<void>): Promise<void> {
     const done = Promise.allSettled(this.#underWay)
       .then(advance)

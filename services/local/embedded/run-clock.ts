@@ -1,6 +1,6 @@
 /**
- * Real time for one start of a member. A role leaves the time limits of its last calls behind: as a program, it exits
- * after its stop.
+ * A real-time clock for one run of a member, which tracks its timers. A stopped role leaves the timeouts of its last
+ * calls pending. That is harmless in a process that then exits, but here they would keep the user's process alive.
  */
 import { realClock, TIMER_MS_MAX } from '../../../shared/process/clock.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
@@ -28,8 +28,8 @@ export class RunClock implements Clock {
   }
 
   /**
-   * The member has ended: its timers keep the process alive no more. They still fire, so whoever waits for one of its
-   * calls gets an answer.
+   * Call this when the member has ended. Its timers stop keeping the process alive, but still fire, so that pending
+   * calls get an answer.
    */
   readonly letGo = (): void => {
     this.#isOver = true;

@@ -1,4 +1,4 @@
-/** An embedded cluster that can be broken on purpose. `test-types.ts` says what each method promises. */
+/** An embedded cluster with fault injection. Its methods are documented in test-types.ts. */
 import { inspect } from 'node:util';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { checkArgument, checkOptions, checkRead, DURATION, whole } from '../../../shared/client/arguments.ts';
@@ -17,7 +17,7 @@ import type { MemberName, TestCluster, VirtualClock, WaitOptions } from './test-
 import type { ClusterClientOptions, Machines } from './types.ts';
 
 const WAIT_MS = 30_000;
-/** Ten years. The clock of a store must stay an exact number, however often it is advanced. */
+/** The maximum for one advance, ten years. The limit keeps a store's clock a safe integer even after many advances. */
 const ADVANCE_MS_MAX = 3_650 * 24 * 3_600_000;
 
 const nameOf = (member: Member): MemberName => member.name as MemberName;
@@ -26,12 +26,15 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   readonly members: readonly MemberName[];
   readonly clock: VirtualClock = { advance: (ms) => this.#advance(ms) };
   readonly #members: Members;
-  /** Undefined in real time. */
+  /** Undefined unless the cluster uses the virtual clock. */
   readonly #renewals: Renewals | undefined;
-  /** A role forgets its faults when it ends, so they are kept here for its next start. */
+  /** The active injected faults. A role loses its faults when it ends, so they are injected again after a restart. */
   #faults: { readonly at: Member; readonly fault: Fault }[] = [];
   readonly #lines = new Map<SynodClient, ClientLine>();
-  /** Two advances at once would count the same time. */
+  /**
+   * The most recently queued advance. Advances run one at a time, because concurrent ones would overlap instead of
+   * adding up.
+   */
   #advancing: Promise<unknown> = Promise.resolve();
 
   constructor(members: Members, renewals: Renewals | undefined) {
@@ -53,7 +56,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   }
 
   override close(): Promise<void> {
-    // A client that is cut off would try to release its leases for all of its time.
+    // Reconnect the clients first. One that is cut off would spend its whole timeout trying to revoke its leases.
     for (const line of this.#lines.values()) line.heal();
     return super.close();
   }
@@ -84,7 +87,8 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
     const down = this.#members.all.filter(({ run }) => run === undefined);
     await Promise.all(
       (names.length === 0 ? down : this.#named('restart', names)).map(async (member) => {
-        // Both are queued now, so a `close` that comes meanwhile ends the new start.
+        // Queue the end and the start together, so that a concurrent `close` runs after both and stops the new
+        // instance.
         await Promise.all([member.end(true), member.start()]);
         for (const { at, fault } of this.#faults) if (at === member) member.run?.host.faults.add(fault);
       }),
@@ -117,7 +121,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
       const both = right.find((member) => left.includes(member));
       if (both !== undefined) throw new TypeError(`${both.name} is on both sides of the partition`);
       if (right.length === 0) throw new TypeError('all members are on one side of the partition: leave some out');
-      // Both sides make it, so that it holds while a member of one of them starts.
+      // Inject the cut on both sides, so that it stays in effect while a member of either side restarts.
       this.#inject(left, right, { kind: 'cut' }, 'both');
       this.#inject(right, left, { kind: 'cut' }, 'both');
     });
@@ -158,7 +162,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
     await done;
   }
 
-  /** Some learners may be cut off. The first that reaches a quorum moves the clock. */
+  /** Advances the clock through the first learner that reaches a quorum, because others may be partitioned away. */
   async #advanceNow(ms: number, renewals: Renewals): Promise<void> {
     const learners = this.#members.all.flatMap(({ run }) => run?.stores ?? []);
     const stores = await Promise.any(learners.map((each) => each.catchUp().then(() => each))).catch(
@@ -208,7 +212,10 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   }
 }
 
-/** Does the work now. What it throws is a rejection, as with all other methods. */
+/**
+ * Runs `work` synchronously, and turns an exception into a rejected promise, so that all methods report errors in the
+ * same way.
+ */
 function atOnce(work: () => void): Promise<void> {
   return new Promise((resolve) => {
     work();

@@ -1,15 +1,15 @@
-/** The options and the methods of a cluster for tests. */
+/** The public types of `synod/testing`. */
 import type { SynodClient } from '../../../shared/client/index.ts';
 import type { Cluster, ClusterOptions, Machines } from './types.ts';
 
-/** A member of a cluster: its role and its number from 1, such as `acceptor-2`. */
+/** The name of a member: its role and its id, counted from 1, such as `acceptor-2`. */
 export type MemberName = `${'acceptor' | 'proposer' | 'learner'}-${number}`;
 
-/** The options of `startTestCluster`: those of `startCluster`, and the clock. */
+/** The options of `startTestCluster`: those of `startCluster`, plus `clock`. */
 export interface TestClusterOptions extends ClusterOptions {
   /**
-   * The time by which leases age in the store. `virtual`: it stands still, however long the test takes, until
-   * `clock.advance` moves it. Default `real`.
+   * The clock by which leases expire. With `virtual`, time stands still for leases, however long the test takes, until
+   * you call `clock.advance`. Default `real`.
    */
   readonly clock?: 'real' | 'virtual' | undefined;
 }
@@ -21,25 +21,26 @@ export interface WaitOptions {
 }
 
 /**
- * The time by which leases age in the stores of a cluster, and with them locks and elections. It governs nothing else.
- * Heartbeats, the change of leaders, `delay`, all time limits, the timers with which clients renew their leases, and
- * your own timers run in real time.
+ * The clock by which leases expire in the cluster's stores, and with them locks and elections. It affects nothing else.
+ * Heartbeats, leader changes, `delay`, all timeouts, the timers with which clients renew their leases, and your own
+ * timers run in real time.
  */
 export interface VirtualClock {
   /**
-   * Lets `ms` milliseconds pass for all leases, and resolves when those that are over have ended and their keys are
-   * deleted. It is as if all holders had been frozen for so long. A holder hears of its loss at its next renewal, in
-   * real time, so its `signal` may not be aborted yet; its `held` fails at once.
+   * Advances the clock by `ms` milliseconds, and resolves when the expired leases have ended and their keys are
+   * deleted. The effect is as if all lease holders had been frozen for that long. A holder notices the loss only at its
+   * next renewal, in real time, so its `signal` may not be aborted yet; its `held` fails immediately.
    *
-   * Clients renew after each third of `ttlMs` in real time. Renewals wait while an advance runs, and one between two
-   * advances counts. So that none decides your test, choose a `ttlMs` much longer than the test takes, such as an hour.
+   * Clients renew a lease every third of `ttlMs`, in real time. Renewals wait while an advance runs, but a renewal
+   * between two advances extends the lease. To keep that from affecting your test, choose a `ttlMs` much longer than
+   * the test takes, such as an hour.
    *
    * As in real time, a lease never ends early, and may end late: by one second, or by a quarter of its time to live if
    * that is more.
    *
-   * Rejects with FAILED_PRECONDITION unless the cluster was started with `clock: 'virtual'`. The time goes through the
-   * store's log, so it needs a quorum, a proposer and a learner. Without them the call rejects, and its outcome says
-   * whether some of the time may have passed.
+   * Rejects with FAILED_PRECONDITION unless the cluster was started with `clock: 'virtual'`. An advance is a command in
+   * the store's log, so it needs a quorum, a proposer and a learner. Without them the call rejects, and its outcome
+   * says whether some of the time may have passed.
    *
    * @example
    * ```js
@@ -61,20 +62,23 @@ export interface VirtualClock {
 }
 
 /**
- * A cluster in this process that can be broken on purpose. Methods refuse a name that is no member with a TypeError,
- * and every call after `close()` with FAILED_PRECONDITION.
+ * A cluster in this process into which a test can inject faults. Its methods reject with a TypeError if a name is not
+ * that of a member, and with FAILED_PRECONDITION after `close()`.
  */
 export interface TestCluster extends Cluster {
-  /** The names of all members, also of those that are down: acceptors, proposers, learners. */
+  /**
+   * The names of all members, including those that are down: first the acceptors, then the proposers, then the
+   * learners.
+   */
   readonly members: readonly MemberName[];
-  /** The names of the members that run now. */
+  /** The names of the members that are currently running. */
   readonly running: readonly MemberName[];
-  /** The virtual clock. It needs the option `clock: 'virtual'`. */
+  /** The virtual clock. It can be advanced only if the cluster was started with `clock: 'virtual'`. */
   readonly clock: VirtualClock;
   /**
-   * Ends members at once, and resolves when they are down. Their connections close, calls in progress fail, and a
-   * leader hands nothing over. Their disks, in memory too, keep what was written: this is no loss of power. Naming one
-   * that is down does nothing.
+   * Kills members abruptly, and resolves when they are down. Their connections close, calls in progress fail, and a
+   * leader does not hand over its logs. Their disks, including in-memory ones, keep everything that was written: this
+   * simulates a killed process, not a power loss. A member that is already down is ignored.
    *
    * @example
    * ```js
@@ -93,13 +97,14 @@ export interface TestCluster extends Cluster {
    */
   kill(...members: MemberName[]): Promise<void>;
   /**
-   * Starts members again, with their addresses and their disks. One that runs is killed first. Without names: all that
-   * are down. Resolves when they listen; `ready()` waits until they have caught up. Partitions and delays stay in
-   * force.
+   * Restarts members with the same addresses and disks; a running member is killed first. Without arguments, starts all
+   * members that are down. Resolves when they listen; use `ready()` to wait until they have caught up. Partitions and
+   * delays stay in effect.
    */
   restart(...members: MemberName[]): Promise<void>;
   /**
-   * Restarts a learner with other state machines, as a rolling upgrade does. It keeps them through later restarts.
+   * Restarts a learner with different state machines, as a rolling upgrade does. The learner keeps them across later
+   * restarts.
    *
    * @example
    * ```js
@@ -116,14 +121,14 @@ export interface TestCluster extends Cluster {
    */
   restartWith(learner: MemberName, machines: Machines): Promise<void>;
   /**
-   * Resolves with the proposer that leads a log, or the store if no log is named. It waits while there is none: a log
-   * gets its leader with a proposal. If a partition has left two that take themselves for the leader, it is the one
-   * with the higher ballot.
+   * Resolves with the proposer that leads `log`, or by default the store's log. Waits if there is no leader yet: a log
+   * gets one with its first proposal. If two proposers both consider themselves the leader after a partition, resolves
+   * with the one that has the higher ballot (in etcd: term).
    */
   leader(log?: string, options?: WaitOptions): Promise<MemberName>;
   /**
-   * Kills the proposer that `leader(log)` finds, and resolves with its name. That is the leader of Paxos, not the
-   * winner of an election among your workers.
+   * Kills the proposer that `leader(log)` finds, and resolves with its name. This is the Paxos leader of the log, not
+   * the winner of an election among your workers.
    *
    * @example
    * ```js
@@ -140,8 +145,9 @@ export interface TestCluster extends Cluster {
    */
   killLeader(log?: string, options?: WaitOptions): Promise<MemberName>;
   /**
-   * Drops all messages between the members of `side` and those of `otherSide`, both ways, until `heal()`. `otherSide`:
-   * default, all other members. Clients still reach every member. Partitions add up.
+   * Drops all messages between the members of `side` and those of `otherSide`, in both directions, until `heal()`.
+   * `otherSide` defaults to all other members. Clients can still reach every member. Several partitions can be in
+   * effect at once.
    *
    * @example
    * ```js
@@ -157,8 +163,8 @@ export interface TestCluster extends Cluster {
    */
   partition(side: readonly MemberName[], otherSide?: readonly MemberName[]): Promise<void>;
   /**
-   * Holds every message that these members send to other members for `ms` milliseconds of real time, 1 to 60,000, until
-   * `heal()`. The order of messages is kept. Answers to clients are not held. Delays add up.
+   * Delays every message that these members send to other members by `ms` milliseconds of real time, 1 to 60,000, until
+   * `heal()`. Messages stay in order. Responses to clients are not delayed. Several delays on one member add up.
    *
    * @example
    * ```js
@@ -172,8 +178,9 @@ export interface TestCluster extends Cluster {
    */
   delay(members: readonly MemberName[], ms: number): Promise<void>;
   /**
-   * Cuts a client of `connect` off from all members, until `heal()`. Its calls in progress break with an unknown outcome,
-   * and new ones find nobody. It cannot renew its leases, so it loses its locks and leads.
+   * Disconnects a client that `connect` created from all members, until `heal()`. Its calls in progress fail with an
+   * unknown outcome, and new calls cannot connect. The client cannot renew its leases, so it loses its locks and any
+   * elections that it has won.
    *
    * @example
    * ```js
@@ -186,11 +193,14 @@ export interface TestCluster extends Cluster {
    * ```
    */
   cutOff(client: SynodClient): Promise<void>;
-  /** Ends all partitions and delays, also for clients. Members that are down stay so: see `restart`. */
+  /**
+   * Removes all partitions and delays, and reconnects clients that were cut off. Members that are down stay down; see
+   * `restart`.
+   */
   heal(): Promise<void>;
   /**
-   * Resolves when all members that run are ready, as `/readyz` means it, or lack only a module. The error after the
-   * time limit says who is not, and why.
+   * Resolves when all running members are ready by the checks of `/readyz`, or lack only a state machine module. After
+   * the timeout, rejects with an error that lists the members that are not ready, and why.
    */
   ready(options?: WaitOptions): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
  * `synod/testing`: an embedded cluster with injected faults and a virtual clock, for your own tests. See README.md in
- * this folder.
+ * this directory.
  */
 import { checkOptions, oneOf } from '../../../shared/client/arguments.ts';
 import { CLUSTER_OPTIONS } from './cluster.ts';

@@ -1,4 +1,4 @@
-/** The options and the methods of an embedded cluster. */
+/** The public types of `synod/embedded`. */
 import type { ClientOptions, SynodClient } from '../../../shared/client/index.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 
@@ -8,16 +8,20 @@ export type Machines = string | Readonly<Record<string, StateMachine>>;
 /** The options of `startCluster`. */
 export interface ClusterOptions {
   /**
-   * The folder of the cluster; created if it is missing. A cluster that starts in the same folder has all that was
-   * acknowledged before. One cluster at a time may use it. Default: none. The cluster then keeps everything in memory,
-   * writes no file, and loses all at `close()`.
+   * The cluster's data directory, which is created if it is missing. A cluster that is started again in the same
+   * directory has every write that was acknowledged. Only one cluster at a time can use a directory. Default: none; the
+   * cluster then keeps everything in memory, writes no files, and loses its data at `close()`.
    */
   readonly data?: string | undefined;
-  /** The number of acceptors, 3 to 7. Default 3, or what the folder has: a folder keeps its number. */
+  /**
+   * The number of acceptors, 3 to 7. Default 3. An existing data directory keeps the number that it was created with.
+   */
   readonly acceptors?: number | undefined;
   /** The number of proposers, 1 to 20. Default 2. */
   readonly proposers?: number | undefined;
-  /** The number of learners, 1 to 20. Default 2, or what the folder has: a folder keeps its number. */
+  /**
+   * The number of learners, 1 to 20. Default 2. An existing data directory keeps the number that it was created with.
+   */
   readonly learners?: number | undefined;
   /**
    * How many earlier revisions of the store are kept for watches; older ones are compacted within about a minute.
@@ -26,28 +30,36 @@ export interface ClusterOptions {
   readonly keepRevisions?: number | undefined;
   /** Your own state machines. Default: none. */
   readonly machines?: Machines | undefined;
-  /** The port base, as for `synod start`, so that other programs know the addresses beforehand. Default: a free one. */
+  /**
+   * A fixed port base, as for `synod start`, so that other programs can know the addresses in advance. Default: an
+   * unused base.
+   */
   readonly portBase?: number | undefined;
   /**
-   * Gets the log of all members from level `info` up: one line of JSON each time, with its line break. If it throws, or
-   * returns a promise that rejects, the line is lost, and `onError` hears of it once. Default: nothing is logged.
+   * Receives the log output of all members at level `info` and above, one JSON line per call, including its line break.
+   * If the function throws or returns a promise that rejects, that line is lost, and the first such failure is reported
+   * to `onError`. Default: nothing is logged.
    */
   readonly onLog?: ((line: string) => unknown) | undefined;
   /**
-   * Hears that a member has failed and is stopped, for example because its disk cannot be written. The other members
-   * and your process go on. Default: a warning of the process (`process.emitWarning`).
+   * Called when a member has failed and is stopped, for example because its disk cannot be written. The other members
+   * and your process keep running. Default: a process warning (`process.emitWarning`).
    */
   readonly onError?: ((error: Error) => void) | undefined;
 }
 
-/** The options of `cluster.connect`: those of `connect`, without the ones that say where the cluster is. */
+/**
+ * The options of `cluster.connect`: those of `connect` in `synod/client`, except the cluster's addresses, id and TLS
+ * files.
+ */
 export type ClusterClientOptions = Omit<ClientOptions, 'proposers' | 'learners' | 'stores' | 'cluster' | 'tls'>;
 
 /** A cluster that runs in this process. Its members listen on 127.0.0.1. */
 export interface Cluster {
   /**
-   * The addresses of all members and of the store, in the form of `SYNOD_ENDPOINTS` and of `synodctl --endpoints`. With
-   * it, other processes on this machine reach the cluster. Without `portBase`, they differ from one start to the next.
+   * The addresses of all members and of the store, in the form of `SYNOD_ENDPOINTS` and of `synodctl --endpoints`.
+   * Other processes on this machine can use it to reach the cluster. Without `portBase`, the addresses change with each
+   * start.
    *
    * @example
    * ```js
@@ -59,17 +71,17 @@ export interface Cluster {
    * ```
    */
   readonly endpoints: string;
-  /** `host:port` of the store's etcd API at each learner, for `etcdctl --endpoints` and other clients of etcd. */
+  /** The `host:port` at which each learner serves the etcd API, for `etcdctl --endpoints` and other etcd clients. */
   readonly stores: readonly string[];
   /**
-   * Creates a client of this cluster, as `connect` of `synod/client` does. Each call creates another one, and `close()`
-   * of the cluster closes them all. Throws FAILED_PRECONDITION after `close()`.
+   * Creates a client for this cluster, like `connect` in `synod/client`. Each call creates a new client, and the
+   * cluster's `close()` closes them all. Throws FAILED_PRECONDITION after `close()`.
    */
   connect(options?: ClusterClientOptions): SynodClient;
   /**
-   * Closes the clients that `connect` created, stops all members in order, and releases the ports and the folder.
-   * Afterwards nothing of the cluster keeps the process alive. It may be called again. The clients first release their
-   * leases and locks; in a cluster that cannot decide, they try that for their `timeoutMs`.
+   * Closes the clients that `connect` created, shuts all members down, and releases the ports and the data directory.
+   * Afterwards the cluster does not keep the process alive. Calling it again is harmless. The clients first release
+   * their leases and locks; if the cluster has no quorum, they keep trying for their `timeoutMs`.
    */
   close(): Promise<void>;
   /** The same as `close()`, for `await using`. */

@@ -1,6 +1,7 @@
 /**
- * Makes certificates: an authority for each cluster, and by it those of members and people. Each has a SPIFFE id as its
- * only URI, such as `spiffe://shop/acceptor/3`. provide.ts decides which ones are needed.
+ * Creates certificates: a certificate authority for each cluster, and certificates signed by it for members and users.
+ * Each has a SPIFFE id as its only URI, such as `spiffe://shop/acceptor/3`. provide.ts decides which certificates are
+ * needed.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -14,16 +15,16 @@ export type { Pair } from './x509.ts';
 
 const AUTHORITY_DAYS = 3_650;
 const DAYS = 365;
-/** Certificates are valid from a little before they are made, because clocks differ. */
+/** Certificates are backdated by this much, to tolerate clock skew between machines. */
 const EARLIER_MS = 5 * 60_000;
 
-/** Makes the authority of a cluster, valid for 10 years. */
+/** Creates the certificate authority of a cluster, valid for 10 years by default. */
 export function makeAuthority(options: { cluster: string; days?: number; from?: Date }): Promise<Pair> {
   const { cluster, days = AUTHORITY_DAYS, from = new Date() } = options;
   const domain = trustDomain(cluster);
   return makePair({
     subject: [domain, 'Synod authority'],
-    // Without a path it is the id of all that belongs to the cluster (SPIFFE X509-SVID, section 4.2).
+    // A SPIFFE id without a path identifies the whole trust domain (SPIFFE X509-SVID, section 4.2).
     uri: `spiffe://${domain}`,
     hosts: [],
     use: 'authority',
@@ -33,9 +34,12 @@ export function makeAuthority(options: { cluster: string; days?: number; from?: 
 }
 
 /**
- * Makes a certificate for `acceptor/3`, `learner` (any of them), `operator/ann`, `client/shop` or `reader/prometheus`.
- * Without `days` it is valid for a year, or as long as its authority if that is less; more days than the authority has
- * are refused. `cluster` is the trust domain; `organisation` is the cluster's id in the subject, if that is another.
+ * Issues a certificate for a name such as `acceptor/3`, `learner` (any learner), `operator/ann`, `client/shop` or
+ * `reader/prometheus`.
+ *
+ * By default it is valid for a year, or until the authority expires if that is sooner. An explicit `days` beyond the
+ * authority's expiry is refused. `cluster` is the trust domain. `organisation` is the cluster id to put in the subject,
+ * if it differs from the trust domain.
  */
 export async function issue(
   authority: Pair,
@@ -59,7 +63,7 @@ export async function issue(
       subject: [trustDomain(options.organisation ?? cluster), name],
       uri: `spiffe://${domain}/${name}`,
       hosts,
-      // The scaler answers the pods of acceptors.
+      // The scaler also needs a server certificate, because the acceptors' pods call it.
       use: isMember || name === 'operator/scaler' ? 'server and client' : 'client',
       ...validityOf(signer.certificate, from, days),
     },
@@ -67,7 +71,10 @@ export async function issue(
   );
 }
 
-/** Throws FAILED_PRECONDITION for a pair that cannot sign for this cluster. */
+/**
+ * Parses the authority's certificate and key. Throws FAILED_PRECONDITION if they cannot sign certificates for this
+ * trust domain.
+ */
 function loadSigner(authority: Pair, domain: string): Signer {
   const signer = read(authority);
   const why = whyNot(signer, domain);
@@ -96,7 +103,10 @@ function whyNot({ certificate, key }: Signer, domain: string): string | undefine
   return own === undefined ? 'its certificate names no cluster' : `it is that of cluster ${own}`;
 }
 
-/** A certificate never outlives its authority: what follows would not be trusted. */
+/**
+ * Returns the validity period for a new certificate. It never extends past the authority's expiry, after which the
+ * certificate would not be trusted anyway.
+ */
 function validityOf(authority: X509Certificate, now: Date, days: number | undefined): { from: Date; until: Date } {
   const { from, until } = factsOf(authority);
   const wanted = now.getTime() + (days ?? DAYS) * DAY_MS;

@@ -1,6 +1,6 @@
 /**
- * What there is to know of a certificate file: whom it is for, how long it is valid, and whether it fits the files
- * beside it.
+ * Inspects a certificate file: whom it identifies, how long it is valid, and whether it matches the key and `ca.crt` in
+ * the same directory.
  */
 import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
@@ -13,18 +13,21 @@ import type { Facts } from './read.ts';
 
 export interface Report extends Facts {
   readonly file: string;
-  /** Whole days; below 0 once it has expired. */
+  /** The whole days until the certificate expires; negative once it has expired. */
   readonly daysLeft: number;
   readonly signedBy: string;
-  /** SHA-256, as `openssl x509 -fingerprint -sha256` writes it. */
+  /** The SHA-256 fingerprint, in the format of `openssl x509 -fingerprint -sha256`. */
   readonly fingerprint: string;
-  /** The key beside it; null where there is none, and for further certificates of one file. */
+  /**
+   * The key file next to the certificate, and whether it matches. Null if there is none, and for all but the first
+   * certificate in a file.
+   */
   readonly key: { readonly file: string; readonly fits: boolean } | null;
-  /** What will keep it from working, now or soon. */
+  /** Problems that prevent the certificate from working, now or soon. */
   readonly warnings: readonly string[];
 }
 
-/** Reports on each certificate of a file. Throws where there is none. */
+/** Returns a report for each certificate in a file. Throws if the file is missing or contains no certificate. */
 export function inspect(file: string, now = new Date()): Report[] {
   const all = certificatesIn(file);
   const caFile = join(dirname(file), 'ca.crt');
@@ -59,7 +62,10 @@ function timeWarnings({ from, until }: Facts, now: Date): string[] {
   return days < SOON_DAYS ? [`it expires on ${dayText(until)}, in less than ${Math.ceil(days)} days`] : [];
 }
 
-/** `tls.key` beside `tls.crt`, and why it is not the certificate's; undefined where there is none. */
+/**
+ * Finds the key file for a certificate file, such as `tls.key` for `tls.crt`. `fault` is set if the key is unreadable
+ * or does not match. Returns undefined if there is no such file.
+ */
 function keyBeside(file: string, certificate: X509Certificate): { file: string; fault?: string } | undefined {
   const path = join(dirname(file), `${basename(file).replace(/\.[^.]+$/, '')}.key`);
   try {

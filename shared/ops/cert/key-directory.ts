@@ -1,4 +1,7 @@
-/** Keys in a directory. Each holder has a subdirectory with `ca.crt`, `tls.crt` and `tls.key`, which can be copied to it alone. */
+/**
+ * Stores keys and certificates in a directory. Each holder has a subdirectory with `ca.crt`, `tls.crt` and `tls.key`,
+ * so it can be given its own files and no others.
+ */
 import { appendFileSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -12,7 +15,10 @@ export class KeyDirectory implements Keys {
   readonly dir: string;
   readonly #authority: string;
 
-  /** `authority` is the directory of `ca.crt` and `ca.key`. Certificates that an earlier release left there are converted. */
+  /**
+   * `authority` is the directory with `ca.crt` and `ca.key`. Certificates that an earlier release wrote there are moved
+   * into the holders' subdirectories.
+   */
   constructor(dir: string, authority = dir) {
     this.dir = dir;
     this.#authority = authority;
@@ -28,7 +34,7 @@ export class KeyDirectory implements Keys {
     return all.filter((name) => existsSync(join(this.dir, name, 'tls.crt')));
   }
 
-  /** The holders as their certificates describe them. */
+  /** Returns every holder that has a valid certificate and key here, with the id and hosts from its certificate. */
   found(): Holder[] {
     return this.names().flatMap((name) => {
       const certificate = parsePair(this.read(name));
@@ -46,7 +52,10 @@ export class KeyDirectory implements Keys {
     return Object.fromEntries(found);
   }
 
-  /** A file keeps the owner and the mode of the one that it replaces, so that a role under another user can still read it. */
+  /**
+   * Writes a holder's files. A replaced file keeps its owner and mode, so that a role that runs as another user can
+   * still read it.
+   */
   write(name: string, files: Files): void {
     const dir = this.where(name);
     writing(dir, () => {
@@ -65,7 +74,7 @@ export class KeyDirectory implements Keys {
   }
 }
 
-/** Runs a change of files, and turns an error of the system into one that names the path. */
+/** Runs `change`, and converts a file system error into a SynodError that names `path`. */
 export function writing(path: string, change: () => void): void {
   try {
     change();

@@ -1,30 +1,39 @@
-/** The authority and the certificates of a cluster, wherever they are stored, and the revocation of certificates. */
+/**
+ * The interface to the storage of a cluster's authority and certificates (a directory or Kubernetes Secrets), and
+ * certificate revocation.
+ */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { leadsToRoot } from '../../rpc/tls/chain.ts';
 import { revokedIn, serialLine } from '../../rpc/tls/revoked.ts';
 
-/** Texts by the names of their files. */
+/** File contents by file name. */
 export type Files = Readonly<Record<string, string>>;
 
 /** The name under which the authority's `ca.crt` and `ca.key` are stored. */
 export const AUTHORITY = 'authority';
 
-/** A member or a program that gets `ca.crt`, `tls.crt` and `tls.key`, and is given nobody else's files. */
+/**
+ * A member or program that has its own `ca.crt`, `tls.crt` and `tls.key`, stored separately from those of other
+ * holders.
+ */
 export interface Holder {
   /** The name of its directory or Secret: `acceptor-1`, `console`. */
   readonly name: string;
-  /** The path of its id: `acceptor/1`, `reader/console`. */
+  /** The path of its SPIFFE id, such as `acceptor/1` or `reader/console`. */
   readonly id: string;
   readonly hosts: readonly string[];
 }
 
-/** A directory, or the Secrets of a namespace. `name` is that of a holder, or `AUTHORITY`. */
+/**
+ * Storage for keys and certificates: a directory, or the Secrets of a Kubernetes namespace. In all methods, `name` is a
+ * holder's name or `AUTHORITY`.
+ */
 export interface Keys {
-  /** Describes the place for a message: a path, or the name of a Secret. */
+  /** Returns the location of these files for use in messages: a path, or the name of a Secret. */
   where(name: string): string;
   /** The names of all holders that may have a certificate. */
   names(): readonly string[];
-  /** The result is empty if nothing is stored under that name. */
+  /** Returns the files stored under a name, or an empty object if there are none. */
   read(name: string): Files | Promise<Files>;
   /** Adds these files, or replaces them. */
   write(name: string, files: Files): void | Promise<void>;
@@ -38,15 +47,18 @@ const USUAL_NAMES: Readonly<Record<string, string>> = {
   'reader/prometheus': 'prometheus',
 };
 
-/** The holder of an id in a directory: `acceptor/3` is stored in `acceptor-3`. */
+/** Returns the holder for an id, with the name of its subdirectory: `acceptor/3` is stored in `acceptor-3`. */
 export function holderFor(id: string, hosts: readonly string[] = []): Holder {
   return { name: USUAL_NAMES[id] ?? id.replace('/', '-'), id, hosts };
 }
 
-/** The operator, the first client and Prometheus, which every cluster directory has. */
+/** The holders other than members that every cluster directory has: the operator, one client, and Prometheus. */
 export const PEOPLE: readonly Holder[] = Object.keys(USUAL_NAMES).map((id) => holderFor(id));
 
-/** Returns undefined if a file is missing or damaged, or if the key does not fit, as after a crash between the two files. */
+/**
+ * Parses a holder's certificate. Returns undefined if the certificate or key is missing or damaged, or if they do not
+ * match, as after a crash between writing the two files.
+ */
 export function parsePair({ 'tls.crt': text = '', 'tls.key': key = '' }: Files): X509Certificate | undefined {
   try {
     const certificate = new X509Certificate(text);
@@ -56,18 +68,21 @@ export function parsePair({ 'tls.crt': text = '', 'tls.key': key = '' }: Files):
   }
 }
 
-/** Whether one of the authorities in the text `ca` has signed a holder's certificate. */
+/** Whether a holder's certificate chains to one of the authorities in the PEM text `ca`. */
 export function isTrusted({ 'tls.crt': certificate = '' }: Files, ca = ''): boolean {
   return leadsToRoot(Buffer.from(certificate), Buffer.from(ca));
 }
 
-/** The `Revoked:` lines of the authority. Rejects with FAILED_PRECONDITION if one is malformed. */
+/** Returns the `Revoked:` lines in the authority's `ca.crt`. Rejects with FAILED_PRECONDITION if one is malformed. */
 export async function revokedLines(keys: Keys): Promise<Set<string>> {
   const { 'ca.crt': ca = '' } = await keys.read(AUTHORITY);
   return new Set(revokedIn(ca, `ca.crt in ${keys.where(AUTHORITY)}`));
 }
 
-/** Adds those of these `Revoked:` lines that are new to the authority's `ca.crt`, and gives that file to all holders. */
+/**
+ * Appends these `Revoked:` lines to the authority's `ca.crt`, skipping those already there, and copies the file to all
+ * holders.
+ */
 export async function revoke(keys: Keys, lines: readonly string[]): Promise<void> {
   const known = await revokedLines(keys);
   const added = [...new Set(lines)].filter((line) => !known.has(line));
@@ -76,7 +91,10 @@ export async function revoke(keys: Keys, lines: readonly string[]): Promise<void
   await distributeAuthority(keys);
 }
 
-/** Revokes the certificate that a holder has now, unless another authority has signed it. Its id can get a new one. */
+/**
+ * Revokes a holder's current certificate by its serial number, unless a different authority signed it. The holder's id
+ * can still get a new certificate.
+ */
 export async function revokeCurrent(keys: Keys, name: string): Promise<void> {
   const files = await keys.read(name);
   if (isTrusted(files, (await keys.read(AUTHORITY))['ca.crt']))

@@ -1,4 +1,4 @@
-/** What certificates are made for: a cluster, a member or a person of it, and the hosts of a member. */
+/** Validates and normalizes the names in certificates: the cluster, the member or user, and a member's hosts. */
 import { ID_MAX } from '../../process/config/values.ts';
 import { isIP } from 'node:net';
 import { UsageError } from '../usage.ts';
@@ -11,8 +11,8 @@ const FORMS =
   'or operator/NAME, client/NAME, reader/NAME or tenant/STORE.NAME with 1 to 48 letters, digits, dots, dashes or underscores';
 
 /**
- * Whether the path of an id, such as `acceptor/3` or `operator/ann`, is that of a member. Throws UsageError for what is
- * no such path.
+ * Whether the path of a SPIFFE id names a member (`acceptor/3`) as opposed to a user (`operator/ann`). Throws
+ * UsageError if it is neither.
  */
 export function isMemberName(name: string): boolean {
   const [role, id, ...more] = name.split('/');
@@ -27,8 +27,8 @@ export function isMemberName(name: string): boolean {
 }
 
 /**
- * The trust domain of a cluster: its id in lower case. Throws UsageError for what is no id, and for one with a dot too
- * many, which clients in Go would not read in a certificate.
+ * Returns a cluster's SPIFFE trust domain, which is its id in lower case. Throws UsageError for an invalid id,
+ * including one with a leading, trailing or doubled dot, which Go clients reject in a certificate.
  */
 export function trustDomain(cluster: string): string {
   if (/^[A-Za-z0-9._-]{1,64}$/.test(cluster) && !cluster.split('.').includes('')) return cluster.toLowerCase();
@@ -39,12 +39,12 @@ export function trustDomain(cluster: string): string {
 }
 
 const LABEL = '[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?';
-/** A name in DNS whose last part is no number; its first part may be `*`. */
+/** Matches a DNS name whose last label is not numeric. The first label may be `*`. */
 const DNS_NAME = new RegExp(`^(?=.{1,253}$)(?:\\*\\.)?(?:${LABEL}\\.)*(?!\\d+$)${LABEL}$`);
 
 /**
- * Hosts as certificates have them: in lower case, without brackets or a last dot, each once. Throws UsageError for what
- * is no host.
+ * Normalizes hosts to the form used in certificates: lower case, without brackets or a trailing dot, and without
+ * duplicates. Throws UsageError for an invalid host.
  */
 export function normalizeHosts(given: readonly string[]): string[] {
   const hosts = given.map((each) => {

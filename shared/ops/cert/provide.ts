@@ -1,4 +1,7 @@
-/** Creates the authority of a cluster and the certificates of its holders where they are missing, and renews them in time. */
+/**
+ * Creates a cluster's authority and its holders' certificates if they are missing, and renews certificates before they
+ * expire.
+ */
 import { X509Certificate, createHash } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import { idLine, serialLine } from '../../rpc/tls/revoked.ts';
@@ -7,22 +10,31 @@ import type { Files, Holder, Keys } from './keys.ts';
 import { trustDomain, isMemberName } from './names.ts';
 import { DAY_MS, clusterOf, dayText, factsOf } from './read.ts';
 
-/** A certificate with less time left is renewed. Milliseconds. */
+/** A certificate is renewed when less than this remains of its validity. Milliseconds. */
 const RENEW_MS = 120 * DAY_MS;
 
 export interface Wanted {
   /** The id of the cluster. */
   readonly cluster: string;
   readonly holders: readonly Holder[];
-  /** The trust domain that the members use, if they may be running. Default: that of the authority. */
+  /**
+   * The trust domain that the members are configured with. Set it if they may be running. Default: the authority's
+   * trust domain.
+   */
   readonly liveDomain?: string | undefined;
-  /** Replaces certificates of other authorities. By default they stay, because the operator may have put them there. */
+  /**
+   * Whether to replace certificates signed by other authorities. By default they are kept, because the operator may
+   * have installed them.
+   */
   readonly replacesForeign?: boolean;
   /** How long new certificates are valid. Default: a year. */
   readonly days?: number | undefined;
 }
 
-/** Changes no certificate if there are some and the authority has no key: those are the operator's own. */
+/**
+ * Issues each holder's certificate if it is missing, expiring, revoked, or lacks a host. If certificates exist but the
+ * authority's key does not, the operator manages them, and none is changed.
+ */
 export async function provideCertificates(keys: Keys, wanted: Wanted, report: (line: string) => void): Promise<void> {
   const { cluster, holders, liveDomain } = wanted;
   const existing = new Map<Holder, Files>();
@@ -54,8 +66,9 @@ export async function provideCertificates(keys: Keys, wanted: Wanted, report: (l
 }
 
 /**
- * A restored cluster keeps the authority and its trust domain, so that clients keep their certificates. Only the subject
- * then tells a member of the old cluster from one of the new.
+ * Whether a member's certificate was issued for a different cluster id. A restored cluster keeps the authority and its
+ * trust domain, so that clients can keep their certificates. Only the organization in the subject then distinguishes
+ * members of the old cluster from those of the new one.
  */
 function isOfEarlierCluster({ subject }: X509Certificate, { id }: Holder, cluster: string): boolean {
   return isMemberName(id) && subject.endsWith(`\nCN=${id}`) && !subject.startsWith(`O=${trustDomain(cluster)}\n`);
@@ -71,7 +84,7 @@ export async function issueCertificates(keys: Keys, wanted: Wanted): Promise<Map
       'NOT_FOUND',
       `${keys.where(AUTHORITY)} has no ${key === undefined ? 'ca.key' : 'ca.crt'}, which is needed to issue certificates`,
     );
-  // The library for certificates takes a while to load, and most calls have nothing to issue.
+  // Import lazily: the X.509 library is slow to load, and most calls issue nothing.
   const { issue } = await import('./authority.ts');
   const domain = liveDomain ?? authorityDomain({ 'ca.crt': certificate, 'ca.key': key }) ?? cluster;
   const pairs = [];
@@ -84,13 +97,16 @@ export async function issueCertificates(keys: Keys, wanted: Wanted): Promise<Map
   return new Map(pairs.map((pair) => [pair.holder, new X509Certificate(pair.certificate)]));
 }
 
-/** Keeps a usable authority even if it was made for another cluster, because clients may hold certificates from it. */
+/**
+ * Creates the authority unless a usable one exists. An existing one is kept even if it was made for another cluster,
+ * because clients may have certificates that it signed.
+ */
 async function provideAuthority(keys: Keys, cluster: string, report: (line: string) => void): Promise<void> {
   const found = await keys.read(AUTHORITY);
   if (authorityDomain(found) !== undefined) return;
   const { 'ca.crt': certificate, 'ca.key': key } = found;
   if (key) {
-    // The operator may have put the key there, and have no other copy.
+    // Save the old key under another name. The operator may have put it there and have no other copy.
     const name = `replaced-${createHash('sha256').update(key).digest('hex').slice(0, 16)}`;
     await keys.write(AUTHORITY, { [`${name}.key`]: key, ...(certificate && { [`${name}.crt`]: certificate }) });
     report(`${keys.where(AUTHORITY)} had no usable authority, and gets one. Its old key is kept there as ${name}.key.`);
@@ -106,8 +122,11 @@ function authorityDomain({ 'ca.crt': text = '', 'ca.key': key = '' }: Files): st
 }
 
 /**
- * The setting `tls.id` that fits an operator's certificate; undefined where the default does, or its id has a form of its
- * own. The trust domain is not the cluster's id after a restore, or if cert-manager issued certificates before the id was drawn.
+ * Returns the value of the setting `tls.id` that matches an operator's certificate. Returns undefined if the default
+ * matches, or if the certificate's id is not in Synod's format.
+ *
+ * The setting is needed when the trust domain differs from the cluster id: after a restore, or if cert-manager issued
+ * the certificates before the id was generated.
  */
 export function idFormOf(operator: Files, cluster: string): string | undefined {
   const certificate = parsePair(operator);

@@ -1,4 +1,4 @@
-/** Reads certificates, those that Synod made and others. */
+/** Reads certificate files, whether Synod or another tool created them. */
 import { namesIn } from '../../rpc/tls/identity.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -7,9 +7,9 @@ import { decodeFile } from '../../base/text.ts';
 import { pemText } from '../../rpc/tls/pem.ts';
 import { ipText } from './names.ts';
 
-/** What a certificate says, in the words of Synod. */
+/** The fields of a certificate that Synod uses. */
 export interface Facts {
-  /** Its URI, or its subject where it has none. */
+  /** The certificate's URI, or its subject if it has no URI. */
   readonly id: string;
   readonly hosts: readonly string[];
   readonly from: Date;
@@ -19,7 +19,7 @@ export interface Facts {
 export const DAY_MS = 86_400_000;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
-/** The text of a file; undefined where there is none. Throws FAILED_PRECONDITION for one that cannot be read. */
+/** Reads a text file. Returns undefined if it does not exist, and throws FAILED_PRECONDITION if it cannot be read. */
 export function textIn(
   path: string,
   decode: (bytes: Uint8Array, name: string) => string = decodeFile,
@@ -33,14 +33,14 @@ export function textIn(
   }
 }
 
-/** The same for a PEM file. */
+/** Like `textIn`, for a PEM file. */
 export function pemIn(path: string): string | undefined {
   return textIn(path, pemText);
 }
 
 /**
- * All certificates of a PEM file, in their order. Throws NOT_FOUND without the file, and FAILED_PRECONDITION where it
- * has none.
+ * Returns all certificates in a PEM file, in order. Throws NOT_FOUND if the file is missing, and FAILED_PRECONDITION if
+ * it has no certificate or a damaged one.
  */
 export function certificatesIn(path: string): [X509Certificate, ...X509Certificate[]] {
   const text = pemIn(path);
@@ -64,17 +64,17 @@ export function factsOf({ subject, subjectAltName, validFrom, validTo }: X509Cer
   };
 }
 
-/** A subject on one line; Node writes each part of it on its own. */
+/** Formats a subject on one line. Node puts each attribute on its own line. */
 export function subjectText(subject: string): string {
   return subject.split('\n').join(', ');
 }
 
-/** The cluster that an authority is for; undefined where it names none. */
+/** Returns the trust domain in an authority's SPIFFE id, or undefined if it has no such id. */
 export function clusterOf(authority: X509Certificate): string | undefined {
   return /^spiffe:\/\/([^/]+)$/.exec(factsOf(authority).id)?.[1];
 }
 
-/** `2027-12-22`, in UTC as certificates count. */
+/** Formats a date as `2027-12-22`, in UTC like the dates in certificates. */
 export function dayText(at: Date): string {
   return at.toISOString().slice(0, 10);
 }

@@ -1,4 +1,4 @@
-/** Writes X.509 certificates: ECDSA P-256, and the extensions that Synod's certificates have (RFC 5280). */
+/** Encodes and signs X.509 certificates (RFC 5280) with ECDSA P-256 keys and the extensions that Synod uses. */
 import { X509Certificate, createHash, generateKeyPair, randomBytes, sign } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -23,24 +23,26 @@ import { ipBytes } from './names.ts';
 
 /** A certificate and its key. */
 export interface Pair {
-  /** PEM. */
+  /** The certificate in PEM format. */
   readonly certificate: string;
-  /** PEM, PKCS#8. */
+  /** The private key, as PKCS#8 in PEM format. */
   readonly key: string;
 }
 
 export interface Content {
-  /** The organization and the common name: for people, nothing checks them. */
+  /** The organization and the common name. They are informational; connections are authorized by `uri`. */
   readonly subject: readonly [string, string];
   readonly uri: string;
   readonly hosts: readonly string[];
-  /** An authority signs certificates, but not those of further authorities. */
+  /**
+   * What the certificate may be used for. An authority may sign leaf certificates, but not intermediate authorities.
+   */
   readonly use: 'authority' | 'server and client' | 'client';
   readonly from: Date;
   readonly until: Date;
 }
 
-/** An authority that signs. */
+/** The certificate and private key of the authority that signs a new certificate. */
 export interface Signer {
   readonly certificate: X509Certificate;
   readonly key: KeyObject;
@@ -60,7 +62,7 @@ const OID = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
 } as const;
 
-/** Makes a key and its certificate, signed by an authority or, without one, by itself. */
+/** Generates a key and its certificate. Without `signer`, the certificate is self-signed. */
 export async function makePair(content: Content, signer?: Signer): Promise<Pair> {
   const { publicKey, privateKey } = await promisify(generateKeyPair)('ec', { namedCurve: 'P-256' });
   const by = signer === undefined ? undefined : Certificate.fromBER(signer.certificate.raw);
@@ -68,7 +70,7 @@ export async function makePair(content: Content, signer?: Signer): Promise<Pair>
   const keyId = keyIdOf(publicKey);
   const algorithm = new AlgorithmIdentifier({ algorithmId: OID.ecdsaWithSha256 });
   const certificate = new Certificate({
-    version: 2, // It counts from 0: X.509 version 3.
+    version: 2, // The field is zero-based, so 2 means X.509 version 3.
     serialNumber: new Integer({ valueHex: newSerial() }),
     signature: algorithm,
     signatureAlgorithm: algorithm,
@@ -87,7 +89,10 @@ export async function makePair(content: Content, signer?: Signer): Promise<Pair>
   };
 }
 
-/** 128 bits. The first two are fixed, so that the number is positive and has no zeros in front, as DER wants it. */
+/**
+ * Returns a random 128-bit serial number. The top two bits are fixed to 01, so that it is positive and has no leading
+ * zero byte, as DER requires.
+ */
 function newSerial(): Uint8Array {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
@@ -99,12 +104,13 @@ function nameOf([organization, commonName]: Content['subject']): RelativeDisting
     new AttributeTypeAndValue({ type: OID.organization, value: new Utf8String({ value: organization }) }),
     new AttributeTypeAndValue({ type: OID.commonName, value: new Utf8String({ value: commonName }) }),
   ];
-  // A set for each part: made from parts, this class would put all into one.
+  // Encode one SET per attribute by hand. Given a list of attributes, RelativeDistinguishedNames would put them all
+  // into a single SET.
   const sets = parts.map((part) => new SetOf({ value: [part.toSchema()] }));
   return RelativeDistinguishedNames.fromBER(new Sequence({ value: sets }).toBER());
 }
 
-/** Whole seconds; from 2050 on in the other of the two forms. */
+/** Encodes a time in whole seconds. RFC 5280 requires UTCTime before 2050, and GeneralizedTime from then on. */
 function timeOf(at: Date): Time {
   const type = at.getUTCFullYear() < 2050 ? TimeType.UTCTime : TimeType.GeneralizedTime;
   return new Time({ type, value: new Date(Math.floor(at.getTime() / 1_000) * 1_000) });
@@ -113,7 +119,8 @@ function timeOf(at: Date): Time {
 function usesOf({ use }: Content): Extension[] {
   const isAuthority = use === 'authority';
   const constraints = new BasicConstraints(isAuthority ? { cA: true, pathLenConstraint: 0 } : { cA: false });
-  // Bits from the left, without the zeros at the end: certSign and crlSign, or digitalSignature.
+  // Key usage bits count from the left, and DER omits trailing zeros. An authority gets keyCertSign and cRLSign; all
+  // others get digitalSignature.
   const usage = isAuthority
     ? new BitString({ valueHex: Uint8Array.of(0b0000_0110), unusedBits: 1 })
     : new BitString({ valueHex: Uint8Array.of(0b1000_0000), unusedBits: 7 });
@@ -147,13 +154,13 @@ function keyIds(own: Uint8Array, authority: Uint8Array | undefined): Extension[]
   ];
 }
 
-/** The first 160 bits of a hash of the public key (RFC 7093). */
+/** Computes a key identifier: the first 160 bits of the SHA-256 hash of the public key (RFC 7093). */
 function keyIdOf(key: KeyObject): Uint8Array {
   const { subjectPublicKey } = PublicKeyInfo.fromBER(key.export({ type: 'spki', format: 'der' }));
   return createHash('sha256').update(subjectPublicKey.valueBlock.valueHexView).digest().subarray(0, 20);
 }
 
-/** The key identifier that an authority's certificate gives itself. */
+/** Returns the subject key identifier in an authority's certificate, if it has one. */
 function keyIdIn({ extensions = [] }: Certificate): Uint8Array | undefined {
   const found: unknown = extensions.find(({ extnID }) => extnID === OID.subjectKeyIdentifier)?.parsedValue;
   return found instanceof OctetString ? found.valueBlock.valueHexView : undefined;

@@ -1,6 +1,6 @@
 /**
- * The acceptors of a running cluster, for whoever changes them (R17): plan, change, and wait until it is done. The acceptors finish a change
- * by themselves, so a caller may end at any moment and call again.
+ * A client for changing the acceptors of a running cluster (R17): plan a change, have it chosen, and wait until it is
+ * done. The acceptors finish a chosen change on their own, so the caller can exit at any time and call again later.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
@@ -35,43 +35,54 @@ import { believed } from '../later.ts';
 export type { Wish } from '../../reconfiguration/plan.ts';
 
 export interface AcceptorsOptions {
-  /** Where acceptors are, members or not. The others are found through them. */
+  /** Addresses of acceptors, which need not be members. The other acceptors are discovered through them. */
   readonly addresses: readonly string[];
-  /** Those of them that nobody named. What is said there counts only as `believed` allows. Default: none. */
+  /**
+   * The subset of `addresses` that was guessed instead of given by the user. Answers from these are used only as far as
+   * `believed` allows. Default: none.
+   */
   readonly guessed?: readonly string[] | undefined;
-  /** The files of an operator. */
+  /** The TLS files of an operator. */
   readonly tls?: TlsFiles | undefined;
-  /** How long an acceptor may take to answer a question. Milliseconds. */
+  /** The timeout of a request that only queries an acceptor. Milliseconds. */
   readonly timeoutMs: number;
-  /** Ends all calls and waits, with CANCELLED. */
+  /** Aborting it ends all calls and waits with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface Plan {
   readonly present: Configuration;
   readonly successor: Configuration;
-  /** The members of each that did not answer. */
+  /** The acceptors that did not answer: members of `present` (`silentNow`) and of `successor` (`silentThen`). */
   readonly silentNow: readonly number[];
   readonly silentThen: readonly number[];
-  /** The members of the successor that have no space for its journal. */
+  /** The members of `successor` that lack the disk space for its new journal. */
   readonly fullThen: readonly number[];
-  /** None is connected to the acceptor that made the plan. */
+  /** True if no learner is connected to the acceptor that made the plan. */
   readonly noLearner: boolean;
-  /** From `examined`: present members that answer and cannot vote, because no proposer reaches them for example. */
+  /**
+   * Current members that answer but cannot vote, for example because no proposer reaches them. Set by `examinePlan`.
+   */
   readonly cutOff?: readonly number[];
-  /** From `examined`: see `endsLearning`. */
+  /** True if no value could be learned after the change; see `endsLearning`. Set by `examinePlan`. */
   readonly isUnlearned?: boolean;
-  /** From `examined`: how many learners there are, and how many of them hold the trimmed values. */
+  /**
+   * How many learners there are, and how many of them have all values that the acceptors have trimmed. Set by
+   * `examinePlan`.
+   */
   readonly holding?: Holding | undefined;
   readonly unreached?: readonly Unreached[];
-  /** For people: the proposers and learners that have not told whether they reach the new members, each with the reason. */
+  /**
+   * The proposers and learners for which it is unknown whether they reach the new acceptors, each as a text with the
+   * reason.
+   */
   readonly unchecked?: readonly string[];
 }
 
-/** A proposer or a learner does not reach a new member. */
+/** Reports that a proposer or learner cannot reach a new acceptor. */
 export interface Unreached {
   readonly acceptor: number;
-  /** `proposer 1` */
+  /** The member that cannot reach the acceptor, such as `proposer 1`. */
   readonly by: string;
   readonly why: string;
 }
@@ -85,18 +96,20 @@ interface Answer {
   readonly members: ClusterMembers;
 }
 
-/** A view, and who answered where. */
+/** A `View`, together with the list of members and the address that each answer came from. */
 export interface Seen extends View {
-  /** The newest list of members that an acceptor shows. */
+  /** The newest list of members that any acceptor reported. */
   readonly members: ClusterMembers;
   readonly answers: readonly Pick<Answer, 'address' | 'standing'>[];
-  /** All that know a configuration answered at guessed addresses. */
+  /** True if every acceptor that reported a configuration did so from a guessed address. */
   readonly isGuessed: boolean;
 }
 
 export type OnProgress = (progress: Progress, view: View) => void;
 
-/** A change that takes longer than this waits for somebody. */
+/**
+ * If the request for a change takes longer than this, it is probably waiting for an acceptor, and `onSlow` is called.
+ */
 const SLOW_MS = 3 * DEFAULT_TIMING.tickMs;
 
 export class Acceptors {
@@ -106,7 +119,10 @@ export class Acceptors {
     this.#options = options;
   }
 
-  /** All steps in one, without a question. Resolves with the configuration once it is done, also if an earlier call began it. */
+  /**
+   * Plans a change, has it chosen, and waits until it is done, without asking for confirmation. Resolves with the new
+   * configuration, even if an earlier call started the change.
+   */
   async apply(wanted: Wish, onProgress?: OnProgress): Promise<Configuration> {
     const plan = await this.plan(wanted);
     const chosen = 'successor' in plan ? await this.change(plan, onProgress) : plan;
@@ -115,8 +131,10 @@ export class Acceptors {
   }
 
   /**
-   * The addresses in a configuration are asked only if no member answers at the given ones: in a cluster that was moved or copied, they
-   * may be another cluster's. Rejects if no acceptor answers that knows a configuration.
+   * Asks the acceptors for their current state. Rejects if no acceptor that knows a configuration answers.
+   *
+   * The addresses stored in the configuration are tried only if no member answers at the given ones. If the cluster's
+   * data was moved or copied, the stored addresses may belong to another cluster.
    */
   async look(): Promise<Seen> {
     const { addresses, guessed } = this.#options;
@@ -127,7 +145,10 @@ export class Acceptors {
     return mergeAnswers([...answers, ...(await this.#getAll(named).catch(() => []))], guessed);
   }
 
-  /** What would follow from a wish; nothing changes. If the last change was this one, its configuration instead. */
+  /**
+   * Returns the plan for a requested change, without changing anything. If the cluster's latest change already is the
+   * requested one, returns the current configuration instead.
+   */
   async plan(wanted: Wish): Promise<Plan | Configuration> {
     const { replace = [], add = [], remove = [], quorum = '' } = wanted;
     const request = { replace: replace.map(onWire), add: add.map(onWire), remove: [...remove], quorum };
@@ -143,7 +164,10 @@ export class Acceptors {
     }
   }
 
-  /** Has the planned configuration chosen. `onWaiting`: the change before is not far enough yet. `onSlow`: the acceptors have not answered at once. */
+  /**
+   * Asks the acceptors to choose the planned configuration. `onWaiting` is called while the previous change has not
+   * progressed far enough to allow another. `onSlow` is called once if the acceptors are slow to answer.
+   */
   async change(
     { successor }: Pick<Plan, 'successor'>,
     onWaiting?: OnProgress,
@@ -157,14 +181,18 @@ export class Acceptors {
     const request = { header: clientHeader(), successor: writeConfiguration(successor), ifReached: false };
     const timer = setTimeout(() => onSlow?.(), SLOW_MS);
     try {
-      // For a change, the new members write the first segments of their journals, and ballots may be repeated.
+      // Allow a long timeout: the new members first write the initial segments of their journals, and several ballots
+      // may be needed.
       return readConfiguration((await this.#askMember(Service.change, request, 1.5 * DEFAULT_TIMING.idleMs)).chosen);
     } finally {
       clearTimeout(timer);
     }
   }
 
-  /** Has a list of members with this change chosen (R18). `needed` says what the learners that stay must hold. */
+  /**
+   * Asks the acceptors to choose a new list of members with this change (R18). When learners are removed, `needed` says
+   * how many of the remaining ones must have each value.
+   */
   changeMembers(
     { add = [], remove = [], place = [], leaderZone }: Omit<MembersChange, 'drop'>,
     needed: Needed = Needed.NEEDED_UNSPECIFIED,
@@ -180,7 +208,10 @@ export class Acceptors {
     return this.#askMember(Service.changeMembers, request, DEFAULT_TIMING.idleMs);
   }
 
-  /** Waits, as long as it takes, until no earlier disk is needed any more. Rejects if no acceptor answers for `timeoutMs`. */
+  /**
+   * Waits without a time limit until a change is done, meaning that no disk of an earlier configuration is needed.
+   * Rejects if no acceptor answers for `timeoutMs`.
+   */
   async done(chosen: Configuration, onProgress?: OnProgress): Promise<void> {
     let answeredAt = performance.now();
     for (;;) {
@@ -198,7 +229,10 @@ export class Acceptors {
     }
   }
 
-  /** The acceptors at the given addresses may have left with this change, and be stopped or cut off. */
+  /**
+   * Like `look`, but also tries the addresses in `chosen`. The acceptors at the given addresses may have been removed
+   * by this change, and be stopped or unreachable.
+   */
   async #lookAfter(chosen: Configuration): Promise<Seen> {
     const { addresses, guessed = [] } = this.#options;
     const named = addressesIn(chosen);
@@ -210,7 +244,10 @@ export class Acceptors {
     throw new SynodError('UNAVAILABLE', `no member of configuration ${chosen.number} answers`);
   }
 
-  /** Asks one member after the other, until one answers or refuses for good. Each of these requests may be sent again. */
+  /**
+   * Sends a request to one member after another, until one succeeds or returns a permanent error. The request must be
+   * safe to repeat.
+   */
   async #askMember<Req, Res>(method: Method<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     let last: ClientError | undefined;
     for (const address of this.#membersToAsk(await this.look())) {
@@ -225,7 +262,10 @@ export class Acceptors {
     throw last as ClientError;
   }
 
-  /** Never none. Those at the addresses of the configuration come first: at others, anybody may pose as a member. */
+  /**
+   * Returns the addresses of the members to send a request to, and throws UNAVAILABLE if there is none. Addresses
+   * listed in the configuration come first, because any process could pose as a member at another address.
+   */
   #membersToAsk(seen: Seen): string[] {
     const isNamed = (at: string): number => Number(seen.present.members.some(({ address }) => address === at));
     const addresses = membersIn(seen)
@@ -233,7 +273,8 @@ export class Acceptors {
       .sort((a, b) => isNamed(b) - isNamed(a));
     const hasSecret = (at: string): boolean => this.#options.tls === undefined && secretFor(at) !== undefined;
     const { number, members: named } = seen.present;
-    // Without any secret a member is asked all the same: its refusal says how to get one.
+    // If the secret is known for some addresses, ask only those. If it is known for none, ask anyway, because the
+    // member's refusal explains how to obtain it.
     const isOperator = [...this.#options.addresses, ...named.map(({ address }) => address)].some(hasSecret);
     const allowed = isOperator ? addresses.filter(hasSecret) : addresses;
     if (allowed.length > 0) return allowed;
@@ -246,7 +287,10 @@ export class Acceptors {
     );
   }
 
-  /** The answers that come in time; rejects with one of the errors if there is none. */
+  /**
+   * Queries all addresses in parallel and returns the answers that arrive in time. If none answers, rejects with one of
+   * the errors.
+   */
   async #getAll(addresses: readonly string[]): Promise<Answer[]> {
     const late = new AbortController();
     let timer: NodeJS.Timeout | undefined;
@@ -254,10 +298,12 @@ export class Acceptors {
     const results = await Promise.allSettled(
       addresses.map(async (address) => {
         const answer = await this.#get(address, late.signal);
-        // Anybody may listen at a guessed address. After the first acceptors were removed, all members are at such addresses.
+        // Track these two separately. An answer from a guessed address could come from any process, yet once the
+        // original acceptors are removed, all members are at guessed addresses.
         hasMember ||= answer.standing.isMember;
         hasNamed ||= this.#options.guessed?.includes(address) !== true;
-        // An acceptor waits a second for the others before it answers. Once one has answered, no other is waited for longer than this.
+        // Once a member and an explicitly given address have answered, wait only briefly for the rest. The delay
+        // exceeds the one second that an acceptor itself waits for its peers before it answers.
         if (hasMember && hasNamed) timer ??= setTimeout(() => late.abort(), 1.5 * DEFAULT_TIMING.tickMs);
         return answer;
       }),
@@ -266,7 +312,7 @@ export class Acceptors {
     const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     if (answers.length > 0) return answers;
     const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason as Error] : []));
-    // A refusal says more than silence.
+    // Prefer an error that an acceptor returned to a connection failure, because it is more informative.
     const error = errors.find((each) => !(each instanceof ClientError && each.unreachable)) ?? errors[0];
     if (error === undefined) throw new SynodError('INVALID_ARGUMENT', 'no acceptor is named');
     if (!(error instanceof ClientError)) throw error;
@@ -286,7 +332,10 @@ export class Acceptors {
     };
   }
 
-  /** Over a connection of its own: an old one may be waiting to try again at an acceptor that is back. */
+  /**
+   * Makes one call over a fresh connection. A reused connection could still be in its reconnect backoff although the
+   * acceptor is up again.
+   */
   async #call<Req, Res>(
     address: string,
     method: Method<Req, Res>,
@@ -306,7 +355,7 @@ export class Acceptors {
   }
 
   async #pause(): Promise<void> {
-    // How often progress is asked for.
+    // This is the polling interval for the progress of a change.
     await sleep(DEFAULT_TIMING.roundMs / 2);
     if (this.#options.signal?.aborted === true) throw new SynodError('CANCELLED', 'the wait was given up');
   }

@@ -1,4 +1,7 @@
-/** What the acceptor that makes a plan cannot know: how the other roles see the acceptors. */
+/**
+ * Adds to the plan of a change what the planning acceptor cannot know: which acceptors the proposers and learners
+ * reach.
+ */
 import type { RoleName } from '../endpoints.ts';
 import { gather } from '../gather.ts';
 import type { Member } from '../member.ts';
@@ -12,9 +15,9 @@ import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { Plan } from './acceptors.ts';
 import { checkNewcomers, reachAsker } from './newcomers.ts';
 
-/** The plan, with what the members say to it. Never fails. */
+/** Queries all members and returns the plan extended with the findings. Never rejects. */
 export async function examinePlan(plan: Plan, reach: Reach): Promise<Plan> {
-  // A member that hangs must not hold the change up that replaces it.
+  // Use a short timeout, so that a hung member does not delay the very change that replaces it.
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, 3 * DEFAULT_TIMING.tickMs) };
   const members = await gather(brief, { all: false, logsMax: 0 });
   const checked = await checkNewcomers(plan, members, reachAsker(reach));
@@ -23,7 +26,10 @@ export async function examinePlan(plan: Plan, reach: Reach): Promise<Plan> {
   return { ...plan, cutOff: cutOffAmong(members), isUnlearned, holding: findHolding(members), ...checked };
 }
 
-/** The acceptors that answer and cannot vote. Of those that do not answer here, the plan knows more. */
+/**
+ * Returns the acceptors that answer status requests but cannot vote. Acceptors that do not answer are left to the
+ * plan's `silentNow`.
+ */
 export function cutOffAmong(members: readonly Member[]): number[] {
   const { voting } = new Voters(members);
   return members.flatMap(({ id, said, standby }) =>
@@ -32,8 +38,9 @@ export function cutOffAmong(members: readonly Member[]): number[] {
 }
 
 /**
- * Whether some proposer and some learner hear quorums that have an acceptor in common now, and none would after a change. Each member is
- * given by the acceptors that it hears. New acceptors count as heard.
+ * Whether a change would stop values from being learned. Learning works while some proposer and some learner each reach
+ * a phase-2 quorum, and those two sets of acceptors overlap. `proposers` and `learners` list, for each member, the ids
+ * of the acceptors that it reaches. New acceptors are assumed to be reachable.
  */
 export function endsLearning(
   present: Configuration,

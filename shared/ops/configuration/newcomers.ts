@@ -1,4 +1,4 @@
-/** Asks the proposers and the learners whether they reach the acceptors that a change brings in. */
+/** Asks the proposers and learners whether they can reach the acceptors that a change adds. */
 import { messageOf } from '../../base/errors.ts';
 import { clientHeader } from '../../client/client.ts';
 import { errorReader } from '../../client/errors.ts';
@@ -15,10 +15,16 @@ import type { Plan, Unreached } from './acceptors.ts';
 
 const ROLES = ['proposer', 'learner'] as const;
 
-/** Why a member does not reach a newcomer; empty if it does. Rejects if the member does not tell. */
+/**
+ * Asks a member to contact a new acceptor. Resolves with the reason why it cannot, or with an empty string if it can.
+ * Rejects if the request itself fails.
+ */
 export type AskReach = (member: Member, newcomer: ConfigurationMember) => Promise<string>;
 
-/** Never fails. */
+/**
+ * Checks each proposer and learner against each new acceptor. Never rejects: members that cannot be asked are listed in
+ * `unchecked`.
+ */
 export async function checkNewcomers(
   { present, successor }: Pick<Plan, 'present' | 'successor'>,
   members: readonly Member[],
@@ -50,7 +56,10 @@ export async function checkNewcomers(
   };
 }
 
-/** The question carries the secret. So it goes to a guessed port only if a member sends the secret there anyway. */
+/**
+ * Whether it is safe to send the request, which carries the cluster's secret, to this member. A guessed address
+ * qualifies only if a member at a given address links to it, and so sends it the secret anyway.
+ */
 function isVouchedFor({ place: { address, isGuessed } }: Member, members: readonly Member[]): boolean {
   const names = ({ place, said }: Member): boolean =>
     place.isGuessed !== true &&
@@ -60,7 +69,7 @@ function isVouchedFor({ place: { address, isGuessed } }: Member, members: readon
   return isGuessed !== true || members.some(names);
 }
 
-/** Asks over the network. */
+/** Returns an `AskReach` that calls the member's `Reach` method over gRPC. */
 export function reachAsker({ tls, timeoutMs }: Reach): AskReach {
   return async ({ place: { role, address } }, newcomer) => {
     const connection = connect(address, {

@@ -1,4 +1,4 @@
-/** What synodctl and the console both need to change the acceptors of a cluster. */
+/** Helpers for changing a cluster's acceptors, shared by synodctl and the console. */
 import { FIRST_PORT, HOST, LOOKED_AT } from '../../client/local-ports.ts';
 import { idsOf } from '../../membership/configuration.ts';
 import { gridsOf } from '../../paxos/quorum/quorum.ts';
@@ -9,7 +9,7 @@ import type { Reach } from '../reach.ts';
 import { Acceptors } from './acceptors.ts';
 import type { Wish } from './acceptors.ts';
 
-/** Throws as `Endpoints.reachable` does. */
+/** Returns a client for the acceptors among the endpoints. Throws the errors of `Endpoints.reachable`. */
 export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortSignal): Acceptors {
   const addresses = endpoints.reachable('acceptor');
   return new Acceptors({
@@ -21,7 +21,10 @@ export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortS
   });
 }
 
-/** In a local cluster, the id says where a further acceptor listens. The first ones are in the settings. */
+/**
+ * For a local cluster, fills in the missing address of each added acceptor, whose port follows from its id. The
+ * original acceptors are skipped, because the members' settings already have their addresses.
+ */
 export async function withLocalAddresses(
   wanted: Wish,
   acceptors: Acceptors,
@@ -35,7 +38,10 @@ export async function withLocalAddresses(
   return { ...wanted, add: add.map(({ acceptor, address }) => ({ acceptor, address: address ?? local(acceptor) })) };
 }
 
-/** Majorities, the smallest sizes that are safe, and grids. */
+/**
+ * Returns the quorum systems to offer for these acceptors: majority, each pair of smallest safe quorum sizes, and the
+ * grids.
+ */
 export function legalSystems(ids: readonly number[]): QuorumSystem[] {
   const n = ids.length;
   const settings = [

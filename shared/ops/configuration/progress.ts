@@ -1,4 +1,4 @@
-/** How far a change of the acceptors has come (R17), judged from what they say of themselves. */
+/** Computes the progress of a change of acceptors (R17) from the state that each acceptor reports. */
 import type { Wish } from '../../reconfiguration/plan.ts';
 import { setOf } from '../../reconfiguration/peer.ts';
 import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
@@ -6,37 +6,46 @@ import type { Configuration, ConfigurationMember } from '../../membership/config
 import { quorumSystem } from '../../paxos/quorum/setting.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 
-/** What the acceptors say at one moment. */
+/** The state that the acceptors reported at one moment. */
 export interface View {
-  /** The newest last. */
+  /** The known configurations, oldest first. */
   readonly history: readonly Configuration[];
   readonly present: Configuration;
-  /** One for each disk that answered, to us or to another acceptor. */
+  /** The state of each acceptor's disk that answered, either directly or through another acceptor. */
   readonly standings: readonly Standing[];
-  /** A successor that has votes, and is not known to be chosen. */
+  /** A next configuration that has received votes but is not known to be chosen. */
   readonly proposed: Configuration | undefined;
 }
 
 export interface MemberProgress {
   readonly acceptor: number;
-  /** The change brought its disk in. */
+  /** True if this change added the acceptor's disk to the configuration. */
   readonly isNew: boolean;
-  /** `waiting`: it does not know the configuration yet, or does not speak in it. */
+  /**
+   * `waiting` means that the acceptor does not know the configuration yet, or does not vote in it. `silent` means that
+   * it did not answer.
+   */
   readonly state: 'complete' | 'copying' | 'waiting' | 'silent';
   readonly copied: number;
   readonly logs: number;
-  /** For people: why it does not go on. */
+  /** A message that explains why the acceptor makes no progress, or an empty string. */
   readonly trouble: string;
 }
 
 export interface Progress {
-  /** `done`: a phase-2 quorum and all new members are complete, so no disk of the configuration before is needed any more. */
+  /**
+   * `agreed`: the new configuration is chosen. `closed`: the previous configuration can choose no more values. `done`:
+   * a phase-2 quorum and all new members have copied all logs, so no disk of the previous configuration is needed.
+   */
   readonly stage: 'agreed' | 'closed' | 'done';
-  /** Of the present configuration. */
+  /** The progress of each member of the current configuration. */
   readonly members: readonly MemberProgress[];
 }
 
-/** Of the change that led to `chosen`. If others have followed it, their members stand in for its own. */
+/**
+ * Returns the progress of the change that created `chosen`. If later changes have followed, the members of the newest
+ * configuration are judged instead.
+ */
 export function progressOf(view: View, chosen: Configuration = view.present): Progress {
   const { present } = view;
   const previous = previousOf(view, chosen);
@@ -54,8 +63,8 @@ export function progressOf(view: View, chosen: Configuration = view.present): Pr
 }
 
 /**
- * Whether a member is known not to have finished the last change. One that does not answer may have finished long ago, so
- * a stage below `done` does not show that by itself.
+ * Whether some member reports that it has not finished the last change. A stage other than `done` does not imply this,
+ * because a member that does not answer may have finished long ago.
  */
 export function isUnderWay(view: View): boolean {
   return view.present.members.some((member) => {
@@ -64,14 +73,20 @@ export function isUnderWay(view: View): boolean {
   });
 }
 
-/** Whether members are still copying without whom no successor can be chosen. */
+/**
+ * Whether the next change must wait: too few members have finished copying to form the quorums that choose it, and some
+ * are still copying.
+ */
 export function isSettling(view: View): boolean {
   const { members } = progressOf(view);
   const complete = setOf(members.flatMap(({ state }, position) => (state === 'complete' ? [position] : [])));
   return !hasBothQuorums(quorumOf(view.present), complete) && members.some(({ state }) => state === 'copying');
 }
 
-/** Whether the last change is the one that is wished for: then a command that was broken off is taken up again. */
+/**
+ * Whether the cluster's latest change is the requested one. If so, an interrupted command can resume instead of
+ * failing.
+ */
 export function isLastChange(view: View, { replace = [], add = [], remove = [], quorum }: Wish): boolean {
   const { present } = view;
   const previous = previousOf(view, present);
@@ -101,7 +116,10 @@ function standingOf({ standings }: View, member: ConfigurationMember): Standing 
   return standings.find(({ acceptor, disk }) => acceptor === member.acceptor && disk === member.disk);
 }
 
-/** Waiting for a member whose disk was lost would never end. */
+/**
+ * Returns advice if a silent member's id answers from an unknown disk, and otherwise an empty string. Its original disk
+ * is then probably lost, and waiting for it would never end.
+ */
 function whyUnreachable({ standings, history }: View, { acceptor }: ConfigurationMember): string {
   const known = history.flatMap(({ members }) => members.map(({ disk }) => disk));
   if (!standings.some((each) => each.acceptor === acceptor && !known.includes(each.disk))) return '';
@@ -114,7 +132,7 @@ function stateOf(standing: Standing | undefined, { number }: Configuration): Mem
   return standing.isComplete ? 'complete' : 'copying';
 }
 
-/** Nothing can be chosen or read in it any more. */
+/** Whether enough members have left the previous configuration that it can no longer choose values or serve reads. */
 function isClosed(view: View, previous: Configuration): boolean {
   const closed = previous.members.flatMap((member, position) =>
     (standingOf(view, member)?.number ?? 0) > previous.number ? [position] : [],

@@ -1,4 +1,4 @@
-/** A change of the acceptors, for people: before it, while it goes on, and when it is done. */
+/** Formats the messages about a change of acceptors: its plan and risks, its progress, and its completion. */
 import { join } from 'node:path';
 import { START } from '../../client/local-ports.ts';
 import { idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
@@ -14,16 +14,19 @@ import type { Plan } from './acceptors.ts';
 import { previousOf } from './progress.ts';
 import type { MemberProgress, Progress, View } from './progress.ts';
 
-/** After so long without progress, the reasons are shown. */
+/** After this long without progress, the state of each incomplete member is printed. */
 const STALLED_MS = DEFAULT_TIMING.callMs;
 
-/** How many acceptors can be lost, whichever they are, besides the unreachable ones, with elections and writes going on. −1: no quorum. */
+/**
+ * Returns how many more acceptors, whichever they are, can fail besides the `silent` ones without stopping elections
+ * and writes. Returns -1 if there is no quorum even now.
+ */
 export function survivableLosses(configuration: Configuration, silent: readonly number[] = []): number {
   const up = idsOf(configuration).reduce((set, id, at) => (silent.includes(id) ? set : set | (1 << at)), 0);
   return toleratedLosses(quorumOf(configuration), up);
 }
 
-/** The same for whole machines: a learner with the trimmed values must be left, too. */
+/** Like `survivableLosses`, but for whole machines: a learner that has the trimmed values must also survive. */
 export function survivableMachineLosses(
   { holding }: Plan,
   configuration: Configuration,
@@ -32,18 +35,21 @@ export function survivableMachineLosses(
   return limitByLearners(survivableLosses(configuration, silent), holding);
 }
 
-/** The present members that do not vote. */
+/** Returns the current acceptors that do not vote, because they are silent or cut off. */
 export function nonVotingBefore({ present, silentNow, cutOff = [] }: Plan): number[] {
   return idsOf(present).filter((id) => silentNow.includes(id) || cutOff.includes(id));
 }
 
-/** The members of the successor that would not vote in it. */
+/**
+ * Returns the acceptors of the new configuration that could not vote in it, because they are silent, out of space or
+ * cut off.
+ */
 export function nonVotingAfter(plan: Plan): number[] {
   const out = [...plan.silentThen, ...plan.fullThen, ...cutOffThen(plan)];
   return idsOf(plan.successor).filter((id) => out.includes(id));
 }
 
-/** The members that are cut off, and stay on their disks. */
+/** Returns the acceptors that are cut off now and stay in the new configuration with the same disk. */
 export function cutOffThen({ present, successor, cutOff = [] }: Plan): number[] {
   return idsOf({
     members: successor.members.filter((each) => cutOff.includes(each.acceptor) && positionIn(present, each) >= 0),
@@ -75,7 +81,10 @@ export function planLines(plan: Plan): string[] {
   ];
 }
 
-/** A sentence about a plan, and what it is about, for those who say it in another language. */
+/**
+ * An English sentence about a plan. `kind` and `acceptor` carry its meaning as data, so that the console can translate
+ * it.
+ */
 export interface Remark<Kind> {
   readonly kind: Kind;
   readonly text: string;
@@ -105,7 +114,8 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
   const { present, successor, silentNow, fullThen, noLearner } = plan;
   const [before, after] = [survivableLosses(present), survivableLosses(successor)];
   const [now, then] = [survivableLosses(present, silentNow), survivableLosses(successor, nonVotingAfter(plan))];
-  // Acceptors that are cut off from the proposers still agree to a change.
+  // Ignore cut-off acceptors here: an acceptor that no proposer reaches can still take part in choosing a
+  // configuration.
   const isRefused = survivableLosses(successor, nonVotingAfter({ ...plan, cutOff: [] })) < 0;
   const stops = `this change would stop the cluster: ${names(cutOffThen(plan))} cannot vote now, and the others are not a quorum afterwards.`;
   const holds: readonly (readonly [keyof typeof RISKS, boolean])[] = [
@@ -125,7 +135,7 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
     })),
     ...reachRisks(plan),
     ...learnerRisks(plan),
-    // A cluster that stands still already is not stopped by the change.
+    // Warn that the change would stop the cluster only if the cluster has a quorum now.
     ...(then < 0 && !isRefused && survivableLosses(present, nonVotingBefore(plan)) >= 0
       ? [{ kind: 'stops' as const, text: stops }]
       : []),
@@ -133,7 +143,10 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
   ];
 }
 
-/** More acceptors survive more losses only if enough learners hold the values that acceptors trim. */
+/**
+ * Warns if the learners limit the new configuration's fault tolerance. Acceptors trim old values, so more acceptors
+ * help only if enough learners store those values.
+ */
 function learnerRisks({ present, successor, holding }: Plan): Remark<Risk>[] {
   if (holding === undefined) return [];
   const { learners, copies } = holding;
@@ -145,7 +158,7 @@ function learnerRisks({ present, successor, holding }: Plan): Remark<Risk>[] {
   return [{ kind: 'fewCopies', text }];
 }
 
-/** Says what follows from having fewer learners than are recommended for this quorum system. */
+/** Returns the warning for a cluster with fewer learners than are recommended for its quorum system. */
 export function fewLearnersText(quorum: QuorumSystem, learners: number): string {
   const wanted = recommendedLearners(quorum);
   const effect =
@@ -170,15 +183,19 @@ function lossText(losses: number): string {
   return losses === 0 ? 'no loss' : `any ${losses} ${losses === 1 ? 'loss' : 'losses'}`;
 }
 
-/** `acceptor 3 is out; survives no further loss` */
+/** Returns a text such as `acceptor 3 is out; survives no further loss`. */
 function outText(silent: readonly number[], losses: number): string {
   const rest = losses < 0 ? lossText(losses) : `survives ${lossText(losses).replace('loss', 'further loss')}`;
   return `${names(silent)} ${silent.length === 1 ? 'is' : 'are'} out; ${rest}`;
 }
 
-/** What a change waits for before it is agreed. The acceptors say why only when they give up, so the likely causes come from the plan. */
+/**
+ * Returns the message to print while a change waits to be chosen. The acceptors report a cause only when they give up,
+ * so the likely causes are taken from the plan.
+ */
 export function agreeingText({ successor, fullThen, silentNow, silentThen }: Plan): string {
-  // An id that stays may be silent now only because its old disk is gone.
+  // Of the currently silent acceptors, name only those that leave. An id that stays may be silent only because its old
+  // disk is being replaced.
   const leaving = silentNow.filter((id) => !successor.members.some(({ acceptor }) => acceptor === id));
   const silent = [...leaving, ...silentThen].sort((a, b) => a - b);
   return [
@@ -188,7 +205,10 @@ export function agreeingText({ successor, fullThen, silentNow, silentThen }: Pla
   ].join('; ');
 }
 
-/** Gives a short line for each report of one wait. While nothing moves, a line follows for each member that is not complete. */
+/**
+ * Returns a stateful function that formats each progress report as one summary line. After STALLED_MS without progress,
+ * it adds a line for each incomplete member.
+ */
 export function progressLines(): (members: readonly MemberProgress[], nowMs: number) => string[] {
   let last = { mark: '', atMs: 0 };
   return (members, nowMs) => {
@@ -207,7 +227,7 @@ export function progressLines(): (members: readonly MemberProgress[], nowMs: num
   };
 }
 
-/** `acceptors 1, 2 are complete; acceptor 3 has copied 10 of 200 logs` */
+/** Returns a text such as `acceptors 1, 2 are complete; acceptor 3 has copied 10 of 200 logs`. */
 export function membersText(members: readonly MemberProgress[]): string {
   const complete = members.filter(({ state }) => state === 'complete').map(({ acceptor }) => acceptor);
   if (complete.length === members.length) return 'all are complete';
@@ -231,7 +251,7 @@ function copyingText(copied: number, logs: number): string {
   return `has copied ${copied} of ${logs} logs${copied === logs ? ' listed so far' : ''}`;
 }
 
-/** A cluster of `npm start`. */
+/** Describes a cluster that was started with `npm start`. */
 export interface Local {
   /** Its data directory, if that is known. */
   readonly data: string | undefined;
@@ -239,7 +259,7 @@ export interface Local {
 
 export function doneLines(chosen: Configuration, view: View, { members }: Progress, local?: Local): string[] {
   const previous = previousOf(view, chosen);
-  // A later change may have brought an acceptor back.
+  // Include the current members, because a later change may have added a removed acceptor again.
   const kept = [...idsOf(chosen), ...members.map(({ acceptor }) => acceptor)];
   const left = (previous === undefined ? [] : idsOf(previous)).filter((id) => !kept.includes(id));
   const hasDiskLeft = previous?.members.some((member) => positionIn(chosen, member) < 0) ?? true;
@@ -255,7 +275,10 @@ export function doneLines(chosen: Configuration, view: View, { members }: Progre
 const NEEDS_LEARNER =
   'A role that starts may now find the acceptors only through a learner. Check that synodctl status shows one as ready before you stop the last of those in --acceptors.';
 
-/** Whether no member is at an address of the first configuration any more, or the history is too long to tell. */
+/**
+ * Whether none of the first configuration's acceptors is still a member at its original address. Also true if the known
+ * history does not reach back to the first configuration.
+ */
 export function mayLackFirst({ history, present }: View): boolean {
   const first = history.find(({ number }) => number === 1);
   const isMember = ({ acceptor, address }: Configuration['members'][number]): boolean =>
@@ -274,7 +297,10 @@ function leftLocally(left: readonly number[], first: readonly number[], { data }
   ].filter((line) => line !== false);
 }
 
-/** The words that came with a change, in quotes; empty if they are those of `changeText`, in any order. */
+/**
+ * Returns the free-text description stored with a change, in quotes. Returns an empty string if it only repeats the
+ * steps that `changeText` generates, in any order.
+ */
 export function remarkText(history: readonly Configuration[], next: Configuration): string {
   const stepsOf = (text: string): string => text.split(', ').sort().join();
   return next.change === '' || stepsOf(next.change) === stepsOf(changeText(history, next))
@@ -299,7 +325,9 @@ export function historyLines(history: readonly Configuration[]): string[] {
   );
 }
 
-/** Undefined for the first configuration. */
+/**
+ * Formats the time at which a configuration was made. Returns undefined for the first configuration, which has none.
+ */
 export function formatChangeTime({ atMs }: Configuration): string | undefined {
   const when = new Date(atMs);
   return atMs === 0 || Number.isNaN(when.getTime()) ? undefined : when.toISOString().replace(/\.\d+Z$/, 'Z');

@@ -1,4 +1,7 @@
-/** Changes the members of a cluster directory. Each function can be called again after a crash, and none contacts the cluster. */
+/**
+ * Adds and removes members in a cluster directory. Each function can safely be run again after a crash, and none
+ * contacts the running cluster.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
@@ -24,8 +27,8 @@ function refuse(text: string): never {
 }
 
 /**
- * Records members, and writes their directories with certificate and `member.env`. A member that is there already gets
- * the new address and zone; if its address changes, the certificate that its old host has is revoked.
+ * Records members, and writes a directory for each with its certificate and `member.env`. An existing member is updated
+ * with the new address and zone. If its address changes, the certificate on its old host is revoked.
  */
 export async function addMembers(directory: ClusterDirectory, added: readonly Member[], report: Report): Promise<void> {
   const record = await settled(directory);
@@ -43,7 +46,10 @@ export async function addMembers(directory: ClusterDirectory, added: readonly Me
   await update(directory, { ...record, members }, report);
 }
 
-/** Revokes all certificates of these members, also future ones, so their ids cannot be used again. Then it retires their directories. */
+/**
+ * Removes members from the record and moves their directories to `removed/`. Their ids are revoked, which also covers
+ * future certificates, so the ids cannot be reused.
+ */
 export async function removeMembers(
   directory: ClusterDirectory,
   removed: readonly Pick<Member, 'role' | 'id'>[],
@@ -65,8 +71,8 @@ export async function removeMembers(
 }
 
 /**
- * Makes the directory that of the cluster which a restore has written into `restored`. Its founders are the given lists,
- * or else the present members. The authority stays, so only the members get new certificates.
+ * Updates the cluster directory to describe the cluster that a restore has written to `restored`. The founding members
+ * are those in `flags`, or else the current members. The authority is kept, so only members need new certificates.
  */
 export async function adoptRestored(directory: ClusterDirectory, restored: string, flags: Lists): Promise<void> {
   const { cluster = '', disks, quorum } = readRecord(restored, 'restore again') ?? {};
@@ -96,7 +102,8 @@ export async function adoptRestored(directory: ClusterDirectory, restored: strin
     );
   await requireUsable(directory, members);
   await retireAbsent(directory, present, members);
-  // The settings come first, because a second call finds the new id in the record and does nothing.
+  // Write the settings before the record. Once the record has the new id, a repeated call returns early and would never
+  // write them.
   directory.share({
     ...Object.fromEntries(ROLES.map((role) => [variableOf(role), founders[`${role}s`]])),
     SYNOD_QUORUM: quorum,

@@ -1,6 +1,7 @@
 /**
- * The directory that `synodctl init` makes: `init.json`, `cluster.env`, `authority/`, and for each holder a directory with
- * all that it needs to run. So a machine or a container is given its own directories, and no others.
+ * The cluster directory that `synodctl init` creates: `init.json`, `cluster.env`, `authority/`, and one subdirectory
+ * per member or user with everything that it needs to run. A machine or container therefore needs only its own
+ * subdirectories.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, renameSync } from 'node:fs';
@@ -24,9 +25,9 @@ import type { Settings, Site } from './site.ts';
 import { readOldRecord } from './upgrade/old-records.ts';
 
 export interface DirectoryOptions {
-  /** Further hosts for the certificates of members. */
+  /** Additional host names to include in the certificates of members. */
   readonly hosts?: readonly string[];
-  /** The id of the console. Default: the one that it has. */
+  /** The id in the console's certificate, such as `reader/console`. Default: the id in its existing certificate. */
   readonly console?: string;
 }
 
@@ -47,7 +48,10 @@ export class ClusterDirectory extends KeyDirectory implements Site {
       );
   }
 
-  /** Opens a cluster directory by its own path or by that of its authority. Any other path is an authority on its own. */
+  /**
+   * Opens the keys at `path`. If it is a cluster directory or the `authority/` inside one, returns that cluster
+   * directory. Any other path is treated as a standalone authority.
+   */
   static openKeys(path: string): KeyDirectory {
     const dir = basename(resolve(path)) === AUTHORITY ? dirname(resolve(path)) : path;
     const isCluster = [RECORD_FILE, 'cluster.env'].some((name) => existsSync(join(dir, name)));
@@ -90,9 +94,10 @@ export class ClusterDirectory extends KeyDirectory implements Site {
     super.write(name, files);
     writing(this.dir, () => {
       chmodSync(this.dir, 0o700);
-      // The directory has keys, and may lie in a checkout.
+      // The directory contains private keys and may be inside a Git checkout, so make Git ignore it.
       if (!existsSync(this.where('.gitignore'))) replaceFile(this.where('.gitignore'), '*\n');
-      // In a container, Prometheus is another user, in our group. Only a mount leads past the mode of the directory above.
+      // Make Prometheus's files readable by the group: in its container, Prometheus runs as another user in this user's
+      // group. The parent directory has mode 0700, so they are reachable only through a mount.
       if (name !== 'prometheus') return;
       chmodSync(this.where(name), 0o750);
       for (const file of Object.keys(files)) chmodSync(join(this.where(name), file), 0o640);
@@ -108,7 +113,10 @@ export class ClusterDirectory extends KeyDirectory implements Site {
     this.record = readRecord(this.dir, RECORD_REMEDY);
   }
 
-  /** Revokes the certificate of a member that has left, and moves its directory to `removed/`: it may hold the operator's own key. */
+  /**
+   * Revokes the certificate of a removed member and moves its directory to `removed/`. The directory is not deleted,
+   * because it may contain a key that the operator supplied.
+   */
   async retire(member: Pick<Member, 'role' | 'id'>): Promise<void> {
     const name = nameOf(member);
     if (!existsSync(this.where(name))) return;

@@ -1,4 +1,7 @@
-/** Settles the founding lists and the present members of a cluster directory, from its record, `cluster.env` and flags. */
+/**
+ * Determines a cluster directory's founders (the members that the cluster was created with) and its current members,
+ * from its record, `cluster.env` and flags.
+ */
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
@@ -18,12 +21,13 @@ import { isBound } from './record.ts';
 import type { ClusterRecord, Founders, Member } from './record.ts';
 import { repairAcceptors } from './upgrade/old-records.ts';
 
-/** Lists as the flags `--acceptors`, `--proposers` and `--learners` give them. */
+/** Lists of members in the format of the flags `--acceptors`, `--proposers` and `--learners`. */
 export type Lists = Readonly<Partial<Founders>>;
 
 /**
- * Saves `record` with its founders and members. Once disks are bound, it refuses lists that are neither the founders nor
- * the present members, and changes nothing: acceptors would refuse their data under other founders.
+ * Determines the founders and current members, and saves them in `record`. Once the record is bound to the acceptors'
+ * disks, a given list must equal either the founders or the current members; otherwise this throws and changes nothing.
+ * With different founders, the acceptors would reject their own data.
  */
 export async function settle(directory: ClusterDirectory, record: ClusterRecord, flags: Lists = {}): Promise<void> {
   const present = await presentMembers(directory);
@@ -52,14 +56,18 @@ export async function settle(directory: ClusterDirectory, record: ClusterRecord,
   directory.save({ ...record, founders, members });
 }
 
-/** The same for hosts. A new cluster numbers them from 1. Once disks are bound, they must be its present hosts, and may only get other zones. */
+/**
+ * Like `settle`, for members that are given as hosts. In a new cluster, the hosts get ids from 1. Once the record is
+ * bound to the acceptors' disks, the hosts must be the current ones, and only their zones can change.
+ */
 export async function settleHosts(
   directory: ClusterDirectory,
   record: ClusterRecord,
   named: readonly NamedHost[],
 ): Promise<void> {
   const present = await presentMembers(directory);
-  // The directory of a cluster whose record is lost, or that was restored, has members whose ids need not count from 1.
+  // Match hosts against the existing members by name, not by position. In a restored directory, or one whose record was
+  // lost, ids need not count from 1.
   const known = [...groupByHost(present).keys()];
   const [added, missing] = [
     named.find(({ host }) => !known.includes(host)),
@@ -95,7 +103,10 @@ function requireAcceptorCount(count: number): void {
     throw new UsageError(`--acceptors names ${count}; a cluster has ${ACCEPTORS_MIN} to ${ACCEPTORS_MAX}`);
 }
 
-/** A directory whose record is lost, or is of 0.3.0, has its founders only in `cluster.env`. */
+/**
+ * Returns the founders of a role, if they are known. If the record was lost or was written by release 0.3.0, they are
+ * only in `cluster.env`.
+ */
 function knownList({ record, settings }: ClusterDirectory, role: RoleName): string | undefined {
   const list = record?.founders?.[`${role}s`] ?? settings[variableOf(role)];
   return role === 'acceptor' && record?.founders === undefined ? repairAcceptors(list, record) : list;
@@ -110,15 +121,16 @@ export async function retireAbsent(
   for (const member of before) if (!names.has(nameOf(member))) await directory.retire(member);
 }
 
-/** Returns a test of whether all certificates of a member's name are revoked. */
+/** Returns a predicate for whether a member's id is revoked, as opposed to just one of its certificates. */
 export async function revokedMembers(directory: ClusterDirectory): Promise<(member: Member) => boolean> {
   const lines = [...(await revokedLines(directory))];
   return ({ role, id }) => lines.some((line) => line.endsWith(`/${role}/${id}`));
 }
 
 /**
- * The members of the record, and those that only have a certificate here, such as one from `cert issue acceptor/4`. These
- * get the first host of their certificate, and the port of their `member.env` or else that of their role.
+ * Returns the members in the record, plus those that only have a certificate in the directory, such as one from `cert
+ * issue acceptor/4`. The address of such a member is the first host in its certificate, with the port from its
+ * `member.env` or else that of its role's first founder.
  */
 export async function presentMembers(directory: ClusterDirectory): Promise<Member[]> {
   const isRevoked = await revokedMembers(directory);

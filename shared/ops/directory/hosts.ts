@@ -1,4 +1,7 @@
-/** Hosts as an operator names them. A host is a machine, and its members are those whose addresses name it. */
+/**
+ * Parses the hosts that an operator names, and maps them to members. A host is a machine; its members are those whose
+ * addresses contain its name.
+ */
 import { isIPv6 } from 'node:net';
 import { SynodError } from '../../base/errors.ts';
 import { DEFAULT_PORT_BASE, FIRST_PORT, ROLES } from '../../client/local-ports.ts';
@@ -14,11 +17,14 @@ export interface NamedHost {
   readonly host: string;
   readonly zone: string | undefined;
   readonly roles: readonly RoleName[];
-  /** The group of its learner. Undefined if none was named. */
+  /** The group of the host's learner, or undefined if none was given. */
   readonly group?: string | undefined;
 }
 
-/** Reads `HOST` or `ZONE=HOST`. A witness has only an acceptor. Throws UsageError. */
+/**
+ * Parses hosts of the form `HOST` or `ZONE=HOST`. A host runs all three roles, and a witness only an acceptor. Throws
+ * UsageError for an invalid or repeated host.
+ */
 export function parseHosts(hosts: readonly string[], witnesses: readonly string[] = []): NamedHost[] {
   const parse = (given: string, roles: readonly RoleName[]): NamedHost => {
     const at = given.indexOf('=');
@@ -33,7 +39,10 @@ export function parseHosts(hosts: readonly string[], witnesses: readonly string[
   return named;
 }
 
-/** Puts hosts into groups, each given as `GROUP=HOST,…`. Throws UsageError. */
+/**
+ * Applies `--group GROUP=HOST,…` flags to the hosts. Throws UsageError for a malformed flag, or for a host that is
+ * repeated or has no learner.
+ */
 export function assignGroups(named: readonly NamedHost[], given: readonly string[]): NamedHost[] {
   const groups = new Map<string, string>();
   for (const each of given) {
@@ -49,18 +58,23 @@ export function assignGroups(named: readonly NamedHost[], given: readonly string
   return named.map((each) => ({ ...each, group: groups.get(each.host) }));
 }
 
-/** Throws UsageError. */
+/** Returns the name of a group unchanged, or throws UsageError if it is invalid. */
 export function parseGroup(group: string): string {
   if (GROUP_NAME.test(group)) return group;
   throw new UsageError(`the name of a group must be ${GROUP_FORM}, not ${JSON.stringify(group)}`);
 }
 
-/** The member in this group. Only a learner has one, and the default group is not recorded. */
+/**
+ * Returns the member with its group set. The field is omitted for roles other than learner, and for the default group.
+ */
 export function withGroup({ group: old, ...member }: Member, group = old): Member {
   return member.role !== 'learner' || group === undefined || group === DEFAULT_GROUP ? member : { ...member, group };
 }
 
-/** Throws ALREADY_EXISTS if a host names another group than its learner has. The stores of the old group would lose a holder. */
+/**
+ * Throws ALREADY_EXISTS if a host is given a different group than its learner already has. Changing the group would
+ * remove a replica from the stores of the old group.
+ */
 export function requireSameGroup({ host, group }: NamedHost, members: readonly Member[]): void {
   const learner = members.find((member) => member.role === 'learner' && groupOf(member) !== (group ?? groupOf(member)));
   if (learner !== undefined)
@@ -70,7 +84,10 @@ export function requireSameGroup({ host, group }: NamedHost, members: readonly M
     );
 }
 
-/** The members of a new host. They all get `id`, and the ports that the `present` members of their roles have. */
+/**
+ * Returns the members of a new host. All get the same `id`, and each uses the same port as the `present` members of its
+ * role.
+ */
 export function placeMembers(
   { host, zone, roles, group }: NamedHost,
   id: number,
@@ -84,12 +101,12 @@ export function placeMembers(
   });
 }
 
-/** The members by their hosts, in the order of their first members. */
+/** Groups members by host, in order of first appearance. A member without an address forms a group of its own. */
 export function groupByHost(members: readonly Member[]): Map<string, Member[]> {
   return Map.groupBy(members, (member) => (member.address === '' ? nameOf(member) : hostOf(member)));
 }
 
-/** The text of `hosts.txt`, from which scripts learn what to copy where. */
+/** Formats `hosts.txt`, which tells deployment scripts which member directories to copy to each host. */
 export function formatHosts(members: readonly Member[]): string {
   const lines = Array.from(groupByHost(members), ([host, own]) =>
     [host, own.some(({ isJoining }) => isJoining) ? 'joining' : 'member', ...own.map(nameOf)].join(' '),

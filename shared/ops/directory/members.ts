@@ -1,4 +1,4 @@
-/** Lists of members, as flags and settings give them. */
+/** Parses and formats lists of members in the `ID=HOST:PORT,…` format of flags and settings. */
 import { ROLES } from '../../client/local-ports.ts';
 import type { RoleName } from '../../client/local-ports.ts';
 import { endpoints, parseHostPort } from '../../process/config/values.ts';
@@ -8,14 +8,17 @@ import { normalizeHosts } from '../cert/names.ts';
 import { UsageError } from '../usage.ts';
 import type { Founders, Member } from './record.ts';
 
-/** `from` names the flag or the variable in errors. Throws UsageError. */
+/**
+ * Parses the list of a role's members. If it is missing or malformed, throws a UsageError that names `from`, the flag
+ * or variable it came from.
+ */
 export function parseMembers(role: RoleName, given: string | undefined, from = `--${role}s`): Member[] {
   if (given === undefined) throw new UsageError(`${from} is needed: the ${role}s, as ID=HOST:PORT,…`);
   const list = endpoints({ describe: from }).safeParse(given);
   if (!list.success)
     throw new UsageError(`${from} ${list.error.issues[0]?.message ?? 'is wrong'}, not ${JSON.stringify(given)}`);
   const members = [...list.data].map(([id, address]) => ({ role, id, address }));
-  // This refuses a host that no certificate can name.
+  // `hostOf` throws for a host that is not valid in a certificate.
   members.forEach(hostOf);
   return members;
 }
@@ -29,13 +32,16 @@ export function parseFounders(founders: Founders): Member[] {
   return ROLES.flatMap((role) => parseMembers(role, founders[`${role}s`]));
 }
 
-/** The list of a role's members, in the order of their ids. */
+/** Formats the members of one role as `ID=HOST:PORT,…`, sorted by id. */
 export function formatMembers(role: RoleName, members: readonly Member[]): string {
   const own = members.filter((member) => member.role === role).sort((a, b) => a.id - b.id);
   return own.map(({ id, address }) => `${id}=${address}`).join();
 }
 
-/** A learner beside each acceptor, 200 ports above it as in the usual 7101 and 7301. That is enough for any quorum system. */
+/**
+ * Returns the default list of learners: one on each acceptor's host, 200 ports higher, like the default ports 7101 and
+ * 7301. One learner per acceptor is enough for any quorum system.
+ */
 export function learnersBeside(acceptors: string): string {
   const beside = parseMembers('acceptor', acceptors);
   return beside
@@ -47,7 +53,7 @@ export function addressesOf(members: readonly Member[]): Map<number, string> {
   return new Map(members.map(({ id, address }) => [id, address]));
 }
 
-/** The host of a member, as certificates have it. */
+/** Returns the host of a member's address, normalized as in certificates. */
 export function hostOf({ address }: Member): string {
   return normalizeHosts([parseHostPort(address)?.host ?? address]).join();
 }

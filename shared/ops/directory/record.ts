@@ -1,4 +1,6 @@
-/** The record of a cluster, `init.json`. `synodctl init`, `npm start`, embedded clusters and restores all write this one form. */
+/**
+ * The cluster record, `init.json`. `synodctl init`, `npm start`, embedded clusters and restores all use this format.
+ */
 import { join } from 'node:path';
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -14,7 +16,7 @@ const member = z.object({
   zone: z.string().optional(),
   /** The group of a learner that is not in the default group. */
   group: z.string().optional(),
-  /** `host add` has written its directory, and has not finished yet. */
+  /** Set while `host add` has written the member's directory but has not finished adding it. */
   isJoining: z.literal(true).optional(),
 });
 
@@ -24,13 +26,22 @@ export const clusterRecord = z.object({
   isAdopted: z.literal(true).exactOptional(),
   disks: z.record(z.string(), z.string()).exactOptional(),
   isFinished: z.literal(true).exactOptional(),
-  /** The lists that the cluster began with, in the form of the settings. They never change once disks are bound. */
+  /**
+   * The members that the cluster was created with, in the format of the settings. These lists never change once `disks`
+   * is set.
+   */
   founders: z.object({ acceptors: z.string(), proposers: z.string(), learners: z.string() }).exactOptional(),
-  /** The present members. */
+  /** The current members. */
   members: z.array(member).exactOptional(),
-  /** The first quorum system, in a directory that holds the members' data. Other directories have it in `cluster.env`. */
+  /**
+   * The initial quorum system. Set only in a directory that also holds the members' data; other directories keep it in
+   * `cluster.env`.
+   */
   quorum: z.string().exactOptional(),
-  /** The size of a cluster on this machine. Its members are numbered from 1, and get their addresses at each start. */
+  /**
+   * The size of a cluster that runs entirely on this machine. Its members are numbered from 1, and their addresses are
+   * computed at each start.
+   */
   local: z
     .object({ acceptors: z.int().positive(), learners: z.int().positive().default(USUAL.learner) })
     .exactOptional(),
@@ -40,7 +51,10 @@ export type ClusterRecord = z.output<typeof clusterRecord>;
 export type Member = Readonly<z.output<typeof member>>;
 export type Founders = NonNullable<ClusterRecord['founders']>;
 
-/** Whether acceptors may hold data under this record. Until then, its id and its lists can be corrected. */
+/**
+ * Whether acceptors may already hold data for this record. Until then, its cluster id and its lists of members can
+ * still be changed.
+ */
 export function isBound(record: ClusterRecord | undefined): boolean {
   return record?.disks !== undefined || record?.isFinished === true;
 }
@@ -49,7 +63,10 @@ export function formatRecord(record: ClusterRecord): string {
   return `${JSON.stringify(record, undefined, 2)}\n`;
 }
 
-/** Throws FAILED_PRECONDITION with `where`, the cause and `remedy`. `convert` turns the JSON of an older form into a record. */
+/**
+ * Parses a record. If it is invalid, throws FAILED_PRECONDITION with a message made of `where`, the cause and `remedy`.
+ * `convert` maps the JSON of an older format to the current one.
+ */
 export function parseRecord(
   text: string,
   where: string,
@@ -65,7 +82,9 @@ export function parseRecord(
   }
 }
 
-/** The record in a directory; undefined if it has none. Throws as `parseRecord`. */
+/**
+ * Reads the record in a directory, or returns undefined if there is none. Throws FAILED_PRECONDITION if it is invalid.
+ */
 export function readRecord(dir: string, remedy: string): ClusterRecord | undefined {
   const text = textIn(join(dir, RECORD_FILE));
   return text === undefined ? undefined : parseRecord(text, join(dir, RECORD_FILE), remedy);

@@ -1,4 +1,4 @@
-/** The texts of `cluster.env`, of each `member.env`, of `connect.sh` and of `hosts.txt`. */
+/** Generates the contents of `cluster.env`, each `member.env`, `connect.sh` and `hosts.txt`. */
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -16,12 +16,18 @@ import type { Settings } from './site.ts';
 export const SHARED_HEAD = '# The settings that all members share. After a change, run synodctl init again.\n';
 const HEAD = '# Made by synodctl init from cluster.env, and written over each time.\n';
 const ETCD_PORT = 2_379;
-/** The second learner of a host serves the store at 22379, and the sixth at 62379. */
+/**
+ * Maximum number of learners on one host that get a default etcd port. The first uses 2379, the second 22379 and the
+ * sixth 62379; 72379 is not a valid port.
+ */
 const STORES_MAX = 6;
-/** These paths are relative to the member's directory, wherever that is copied to. */
+/** These paths are relative to the member's directory, so they stay valid wherever it is copied. */
 const TLS = { SYNOD_TLS_CA: 'ca.crt', SYNOD_TLS_CERT: 'tls.crt', SYNOD_TLS_KEY: 'tls.key' };
 
-/** The text of a file of variables with these set, or without those that are undefined. Other lines stay. */
+/**
+ * Returns the text of an env file with these variables set. A variable whose value is undefined is removed. All other
+ * lines are kept.
+ */
 export function withSettings(text: string, settings: Readonly<Record<string, string | undefined>>): string {
   let lines = text.trimEnd().split(/\r?\n/);
   for (const [name, value] of Object.entries(settings)) {
@@ -32,7 +38,10 @@ export function withSettings(text: string, settings: Readonly<Record<string, str
   return `${lines.join('\n')}\n`;
 }
 
-/** The files that follow from the text of `cluster.env` and from the members, by their paths in `dir`. Throws UsageError. */
+/**
+ * Returns the files that are generated from `shared` (the text of `cluster.env`) and the members, by their paths
+ * relative to `dir`. Throws UsageError for an invalid setting.
+ */
 export function deriveFiles(dir: string, shared: string, members: readonly Member[], hasTls: boolean): Files {
   const settings = parseEnv(shared) as Settings;
   const tls = hasTls ? TLS : {};
@@ -42,7 +51,8 @@ export function deriveFiles(dir: string, shared: string, members: readonly Membe
     const store = placeStore(member, members, settings);
     if (store !== undefined) stores.push(store.SYNOD_ETCD_URL);
     files[join(nameOf(member), 'member.env')] = withSettings(HEAD + shared.replace(/^#.*\n/gm, ''), {
-      // `SYNOD_ACCEPTORS` keeps naming the founders. Once those are gone, a member finds their successors through these learners.
+      // List the current proposers and learners. `SYNOD_ACCEPTORS` always names the original acceptors; once those are
+      // gone, a member finds the current ones by asking these learners.
       SYNOD_PROPOSERS: formatMembers('proposer', members),
       SYNOD_LEARNERS: formatMembers('learner', members),
       SYNOD_ID: String(member.id),
@@ -77,13 +87,19 @@ export function deriveFiles(dir: string, shared: string, members: readonly Membe
   return { ...files, 'connect.sh': HEAD + forShell.join(''), 'hosts.txt': formatHosts(members) };
 }
 
-/** A member with a host name listens on all addresses, because on Debian a machine's own name stands for a loopback address. */
+/**
+ * Returns the host that a member binds to. A member with a host name binds to all interfaces, because on Debian a
+ * machine's own name resolves to a loopback address.
+ */
 function listenHost(member: Member): string {
   const host = hostOf(member);
   return isIP(host) === 0 && !isLoopback(host) ? '0.0.0.0' : member.address.replace(/:\d+$/, '');
 }
 
-/** Where a learner serves the store: as `cluster.env` says, or else at the usual port. */
+/**
+ * Returns the settings for where a learner serves the etcd API: those from `cluster.env`, or else the default port.
+ * Returns undefined for other roles, and for learners beyond STORES_MAX on one host.
+ */
 function placeStore(
   member: Member,
   members: readonly Member[],

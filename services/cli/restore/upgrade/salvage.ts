@@ -1,6 +1,8 @@
 /**
- * What is intact of a damaged store of 0.3.0 or earlier, as the records of a snapshot. Such a store keeps the state of a key twice: in the row of the key, and in its
- * newest event. A key is taken only if both are intact and agree. Either alone could be outdated, because the newer one is what was lost.
+ * Extracts the intact data of a damaged store of release 0.3.0 or earlier as snapshot records.
+ *
+ * That layout stores the state of a key twice: in the key's own row, and in its newest event. A key is salvaged only if
+ * both are intact and agree. Either one alone could be stale, because a newer row may be exactly what was lost.
  */
 import { isIntact, unseal } from '../../../../shared/replica/checksums.ts';
 import { keys, KINDS, logInKey, PREFIX_BYTES } from '../../../../shared/replica/keys.ts';
@@ -28,11 +30,11 @@ import { leaseText } from '../../../../shared/ops/values.ts';
 import { Role, User } from '../../../../shared/wire/gen-store/etcd/auth.ts';
 import { showKey } from '../../store/shown.ts';
 
-/** What the rows say of one key. */
+/** What the intact rows reveal about one key. */
 interface Traces {
-  /** By its own row, if that is intact. */
+  /** The state in the key's own row, if that row is intact. */
   state?: KeyState;
-  /** Of its intact events. */
+  /** The position of the key's newest intact event. */
   newest?: Place;
   isGone?: true;
 }
@@ -41,16 +43,24 @@ export class OldSalvage extends Salvaged {
   readonly #rows: OfflineDisk;
   readonly #log: number;
   readonly #isUpper: boolean;
-  /** By `textOf` the key. */
+  /** Indexed by the key's bytes as Latin-1 text. */
   readonly #traces = new Map<string, Traces>();
-  /** Intact rows by `textOf` their keys: head, rights, leases, users, roles, the trie, and the events that a lookup misses. */
+  /**
+   * Intact rows, indexed by their keys as Latin-1 text: the head, rights, leases, users, roles, the trie, and those
+   * events that a lookup by key does not find.
+   */
   readonly #intactRows = new Map<string, Uint8Array>();
   readonly #view = { get: (key: Uint8Array) => this.#intactRows.get(textOf(key)), range: () => [] };
-  /** They are kept twice as well: in rows of their own, and in the head while they matter. */
+  /**
+   * The marks of range deletions. They too are stored twice: in their own rows, and in the head for as long as they are
+   * in effect.
+   */
   readonly #marks: readonly Mark[];
   #lastEvent = 0;
 
-  /** Reads the whole file: a search would end at a key that has changed, and miss the intact rows behind it. */
+  /**
+   * Scans the whole data file. A range search could stop early at a corrupted key and miss the intact rows after it.
+   */
   constructor(rows: OfflineDisk, { number, sum }: Progress) {
     super();
     this.#rows = rows;
@@ -92,7 +102,10 @@ export class OldSalvage extends Salvaged {
     } else if (kind !== KIND.due && kind !== KIND.attached) this.#intactRows.set(textOf(key), value);
   }
 
-  /** Their rows do not have their whole names, but their events do. */
+  /**
+   * Looks up the state of each long key. The row of a long key does not contain the full name, so the name comes from
+   * the key's events.
+   */
   #addLongKeys(): void {
     for (const [text, traces] of this.#traces) {
       if (text.length < KEY_BYTES_MAX) continue;
@@ -119,7 +132,7 @@ export class OldSalvage extends Salvaged {
       const lease = leaseOf(this.#view, idIn(key));
       if (lease === undefined) continue;
       this.saved.leases++;
-      // A restore gives every lease its whole time anyway.
+      // The remaining TTL does not matter, because a restore resets every lease to its granted TTL.
       yield { $case: 'lease', value: { id: idIn(key), grantedTtl: BigInt(lease.ttl), ttl: BigInt(lease.ttl) } };
     }
     for (const { value } of this.#intactRowsOfKind(KIND.role)) {
@@ -142,7 +155,7 @@ export class OldSalvage extends Salvaged {
     }
   }
 
-  /** A text says why the key is skipped; undefined if it was deleted. */
+  /** Returns the key's record, a string with the reason why the key is skipped, or undefined if the key was deleted. */
   #recordOf(key: Uint8Array): Recorded | string | undefined {
     const { state, newest, isGone } = this.#tracesOf(key);
     if (state === undefined)
@@ -159,14 +172,14 @@ export class OldSalvage extends Salvaged {
     if (event === undefined || compare(event, state) !== 0 || textOf(event.key) !== textOf(key))
       return 'its value is damaged or missing';
     const { value, lease, create, revision, version } = event;
-    // Without its lease it would never end.
+    // Skip a key whose lease is lost, because the key would never expire.
     if (lease !== 0n && leaseOf(this.#view, lease) === undefined)
       return `its lease ${leaseText(lease)} is lost or has ended`;
     const numbers = { createRevision: BigInt(create), modRevision: BigInt(revision), version: BigInt(version) };
     return { $case: 'key', value: { key, value, lease, ...numbers } };
   }
 
-  /** Undefined unless a search finds the row, and it is intact. */
+  /** Returns the row's value, or undefined if the lookup does not find the row or the row is damaged. */
   #lookUp(key: Uint8Array): Uint8Array | undefined {
     const value = new RowView(this.#rows, []).get(
       keys.content(KINDS.machine, this.#log, storedKey(key, this.#isUpper)),
@@ -184,14 +197,17 @@ export class OldSalvage extends Salvaged {
   }
 }
 
-/** The rows of one store. A damaged one has no value. */
+/** Yields the rows of one store. A damaged row has an empty value. */
 function* rowsOf(rows: OfflineDisk, log: number): Iterable<Row> {
   for (const { key, value } of rows.all())
     if (key.length > PREFIX_BYTES && key[0] === KINDS.machine && logInKey(key) === log)
       yield { key: key.subarray(PREFIX_BYTES), value: isIntact(key, value) ? copyOf(unseal(value)) : DAMAGED };
 }
 
-/** The head says which bank is live. Without it, that is known only if the other one is empty. */
+/**
+ * Whether the upper of the store's two banks (sets of rows) is the live one, according to the head row. If the head is
+ * damaged, this can be decided only when one bank is empty; otherwise throws DATA_LOSS.
+ */
 function isUpperLive(rows: Iterable<Row>): boolean {
   const banks = new Set<boolean | undefined>();
   for (const { key, value } of rows) {
@@ -212,7 +228,7 @@ function compare(a: Place, b: Place): number {
   return a.revision - b.revision || a.sub - b.sub;
 }
 
-/** One character for each byte, so that texts sort as keys do. */
+/** Decodes a key as Latin-1, one character per byte, so that the strings sort in the same order as the keys. */
 function textOf(key: Uint8Array): string {
   return Buffer.from(key).toString('latin1');
 }

@@ -1,4 +1,7 @@
-/** Reads the buckets of a file of bbolt. It believes no number in it: time and memory are bounded for any bytes. */
+/**
+ * Reads the buckets of a bbolt file. Every offset and count is validated, so time and memory stay bounded for any
+ * input.
+ */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import {
   BRANCH,
@@ -13,26 +16,32 @@ import {
   VERSION,
 } from './bbolt.ts';
 
-/** The page of the system that made the file. */
+/** The accepted page sizes. bbolt uses the page size of the system that created the file. */
 const PAGE_BYTES = { min: 512, max: 1024 * 1024 };
-/** A leaf has up to four large values, and etcd advises against requests above 10 MiB. */
+/** Maximum size of a node. A leaf holds up to four large values, and etcd advises against requests above 10 MiB. */
 const NODE_BYTES_MAX = 128 * 1024 * 1024;
-/** A branch has two children at least, so no file has the pages for a deeper tree. */
+/**
+ * Maximum depth of a tree. Each branch has at least two children, so a deeper tree would need more pages than any file
+ * has.
+ */
 const DEPTH_MAX = 40;
 
 export interface Source {
-  /** For errors: `the snapshot FILE`. */
+  /** How error messages refer to the file, such as `the snapshot FILE`. */
   readonly name: string;
   readonly size: number;
-  /** Fewer bytes only if the file ends before. */
+  /** Reads `length` bytes at offset `at`. Returns fewer only at the end of the file. */
   read(at: number, length: number): Buffer;
 }
 
-/** Key and value are views, which keep their whole leaf in memory. */
+/**
+ * An entry of a bucket. `key` and `value` are views into the leaf's buffer, so holding them keeps the whole leaf in
+ * memory.
+ */
 export interface Entry {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** Where the value is in the file. */
+  /** The file offset of the value. */
   readonly at: number;
   readonly isBucket: boolean;
 }
@@ -41,7 +50,7 @@ export function damaged({ name }: Source, how: string): SynodError {
   return new SynodError('INVALID_ARGUMENT', `${name} is damaged: ${how}. Use another copy of it`);
 }
 
-/** Every error in the file is an INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT for any damage that it finds in the file. */
 export class BboltReader {
   readonly #source: Source;
   readonly #pageBytes: number;
@@ -97,9 +106,9 @@ export class BboltReader {
       }
   }
 
-  /** The leaves, from left to right. */
+  /** Yields the entries of each leaf of a tree, from left to right. */
   *#tree(root: number): Generator<Entry[], void, undefined> {
-    /** For each level on the way down, the pages that are still to come, the next one last. */
+    /** The stack of a depth-first walk: for each level, the pages not yet visited, in reverse order. */
     const path = [[root]];
     let bytes = 0;
     for (let level = path.at(-1); level !== undefined; level = path.at(-1)) {
@@ -131,7 +140,7 @@ export class BboltReader {
   }
 
   #leaf(node: Buffer, at: number): Entry[] {
-    // Entries that overlap could make a small file hold terabytes.
+    // Require that entries do not overlap. Otherwise a small crafted file could decode to terabytes.
     let end = 0;
     return this.#elements(node, at, KIND.leaf, (element) => {
       const key = element + node.readUInt32LE(element + LEAF.offset);
@@ -158,7 +167,7 @@ export class BboltReader {
   }
 }
 
-/** One that is too large to be exact is also too large for any file. */
+/** Reads a 64-bit number. Losing precision is harmless: a value above 2^53 is out of range for any file anyway. */
 function numberAt(bytes: Buffer, at: number): number {
   return Number(bytes.readBigUInt64LE(at));
 }

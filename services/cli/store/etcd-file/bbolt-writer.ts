@@ -1,19 +1,22 @@
-/** Makes a file of bbolt from sorted entries, from first byte to last, with one node of each level in memory. */
+/** Writes a bbolt file sequentially from sorted entries, keeping only one node per tree level in memory. */
 import { BRANCH, BUCKET_BYTES, checksumOf, ELEMENT_BYTES, HEADER, KIND, LEAF, MAGIC, META, VERSION } from './bbolt.ts';
 import type { Pair } from './sorter.ts';
 
 const PAGE_BYTES = 4_096;
-/** It lists no page. The nodes follow it. */
+/** The page of the freelist, which is always empty. The nodes start on the next page. */
 const FREELIST_PAGE = 2;
-/** bbolt panics when it deletes below a branch with fewer children. */
+/**
+ * Minimum number of items in a node other than the root. bbolt panics when it deletes below a branch with fewer
+ * children.
+ */
 const ITEMS_MIN = 2;
 const NOTHING = new Uint8Array(0);
 
-/** By their names, each with its entries in the order of their keys. They are gone through twice. */
+/** The buckets by name, each with its entries sorted by key. The entries are iterated twice. */
 export type Buckets = ReadonlyMap<string, Iterable<Pair>>;
 
 interface Item extends Pair {
-  /** Only in a branch. */
+  /** The page of the child node. Set only for the items of a branch. */
   readonly child?: number;
   readonly isBucket?: boolean;
 }
@@ -26,7 +29,8 @@ interface Node {
 }
 
 export function* bboltFile(buckets: Buckets): Generator<Buffer, void, undefined> {
-  // The file begins with the place of its root, which is known last. So the first round only lays the nodes out.
+  // The meta pages come first but must name the root's page, which is known last. So a first pass only computes the
+  // layout, and a second pass encodes the nodes.
   const layout = new Layout();
   const nodes = layout.file(buckets);
   let step = nodes.next();
@@ -40,7 +44,7 @@ export function* bboltFile(buckets: Buckets): Generator<Buffer, void, undefined>
 type Laying = Generator<Node, number, undefined>;
 
 class Layout {
-  /** So far. */
+  /** The number of pages allocated so far. */
   pages = FREELIST_PAGE + 1;
 
   *file(buckets: Buckets): Laying {
@@ -79,12 +83,15 @@ class Layout {
   }
 }
 
-/** The items of one level that are in no node yet. */
+/** The items of one tree level that have not been written to a node yet. */
 class Level {
   items: Item[] = [];
   #bytes: number = HEADER.end;
 
-  /** Returns those of a node, once it is full and enough are left for the last one. */
+  /**
+   * Adds an item. Once the pending items exceed a page, returns the items for one node, and holds back ITEMS_MIN of
+   * them so that the level's last node is never too small.
+   */
   add(item: Item): Item[] | undefined {
     const wasFull = this.#bytes > PAGE_BYTES;
     this.items.push(item);

@@ -1,4 +1,4 @@
-/** A snapshot of etcd as the records of a state. */
+/** Converts an etcd snapshot file to Synod's snapshot records. */
 import { tmpdir } from 'node:os';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
@@ -15,13 +15,16 @@ import type { Entry, Source } from './bbolt-reader.ts';
 import { AUTH, BUCKET, COMPACTIONS, isTombstone, revisionIn } from './schema.ts';
 import { Sorter } from './sorter.ts';
 
-/** Versions that are read before Ctrl-C gets a turn. */
+/** The number of entries to read before yielding to the event loop, so that Ctrl-C is handled. */
 const ENTRIES_PER_TURN = 4_096;
-/** Of a lease, a role or a user. Decoded, it may take a hundred times as much. */
+/** Maximum encoded size of a lease, role or user. Decoding can take a hundred times as much memory. */
 const SMALL_BYTES_MAX = 2 * 1024 * 1024;
 const NOTHING = new Uint8Array(0);
 
-/** Goes through the whole database, and then hands its records to `use`. Throws INVALID_ARGUMENT if it is damaged. */
+/**
+ * Validates and indexes the whole database, and then passes its records to `use`. Throws INVALID_ARGUMENT if it is
+ * damaged.
+ */
 export async function withEtcdRecords<T>(source: Source, use: (records: Iterable<Recorded>) => Promise<T>): Promise<T> {
   const database = new Database(source);
   const versions = new Sorter(tmpdir());
@@ -49,7 +52,10 @@ class Database {
     this.#reader = new BboltReader(source);
   }
 
-  /** Notes for each version of a key where it is in the file, or nothing for a deletion. Returns the last revision. */
+  /**
+   * Adds every version of every key to `versions`, with the file offset and length of its value, or with an empty value
+   * for a deletion. Returns the last revision.
+   */
   async index(versions: Sorter): Promise<bigint> {
     const entries = this.#reader.bucket(BUCKET.keys);
     if (entries === undefined)
@@ -58,13 +64,13 @@ class Database {
     for (const entry of entries) {
       if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
       revision = this.#revision(entry.key, entry.at);
-      // This is how `etcdutl snapshot restore --bump-revision` raises the revision.
+      // Skip empty entries, which `etcdutl snapshot restore --bump-revision` writes only to raise the revision.
       if (entry.value.length === 0) continue;
       const { key, modRevision } = this.#decode(KeyValue, entry);
       const isDeleted = isTombstone(entry.key);
       if (key.length === 0 || (!isDeleted && modRevision !== revision))
         throw damaged(this.#source, `the entry at byte ${entry.at} is no key of revision ${revision}`);
-      // No store takes a longer key, so it is only named.
+      // Truncate very long keys. No store accepts them, so the name is needed only for the error message.
       const name = Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, LIMITS.valueBytesMax));
       const place = isDeleted ? NOTHING : new ByteWriter(16).varint(entry.at).varint(entry.value.length).done();
       versions.add(name.toString('latin1'), place);
@@ -72,7 +78,7 @@ class Database {
     return revision;
   }
 
-  /** The last version of each key, unless that is a deletion. */
+  /** Yields the last version of each key, unless that version is a deletion. */
   *keys(versions: Sorter): Generator<Recorded, void, undefined> {
     let [name, place]: [string, Uint8Array] = ['', NOTHING];
     for (const { key, value } of versions) {
@@ -97,15 +103,16 @@ class Database {
   *leasesAndRights(): Generator<Recorded, void, undefined> {
     for (const entry of this.#entries(BUCKET.leases)) {
       const lease = this.#decode(SnapshotLease, entry);
-      // etcd mostly does not note what is left.
+      // etcd usually does not persist the remaining TTL, so fall back to the granted TTL.
       yield { $case: 'lease', value: { ...lease, ttl: lease.ttl > 0n ? lease.ttl : lease.grantedTtl } };
     }
     for (const entry of this.#entries(BUCKET.roles)) yield { $case: 'role', value: this.#decode(Role, entry) };
     for (const entry of this.#entries(BUCKET.users)) {
       const user = this.#decode(User, entry);
-      // etcd checks no hash of a user with `noPassword`, but a learner would.
+      // Drop the hash of a user with `noPassword`: etcd ignores such a hash, but a learner would accept logins with it.
       const isChecked = user.options?.noPassword !== true && isUsableBcrypt(decodeText(user.password));
-      // Any other user without a hash is named by the install, and root is asked for.
+      // An unusable hash is dropped too. The install reports users without a hash, and prompts for a new password for
+      // root.
       const password = isChecked ? user.password : NOTHING;
       yield { $case: 'user', value: { ...user, password } };
     }

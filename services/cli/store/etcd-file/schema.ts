@@ -1,29 +1,38 @@
 /**
- * What etcd 3.4 to 3.7 keep in their buckets. Values are the messages of etcd's API, and a lease has the fields of a
- * SnapshotLease. Numbers in keys are big-endian.
+ * The contents of the bbolt buckets of etcd 3.4 to 3.7. Values are protobuf messages of etcd's API; a lease has the
+ * same fields as a SnapshotLease. Numbers in keys are big-endian.
  */
 
 export const BUCKET = {
-  /** Every version of a key that is not compacted, by its revision. */
+  /** Every uncompacted version of every key, indexed by revision. */
   keys: 'key',
-  /** By id. */
+  /** The leases, indexed by id. */
   leases: 'lease',
-  /** By name. */
+  /** The roles and the users, each indexed by name. */
   roles: 'authRoles',
   users: 'authUsers',
   auth: 'auth',
   meta: 'meta',
 } as const;
 
-/** A state has nothing of these, but etcdutl expects them. */
+/** Buckets that etcdutl requires to exist. Synod has no data for them, and writes them empty. */
 export const OTHER_BUCKETS = ['alarm', 'cluster', 'members', 'members_removed'];
 
-/** In the bucket `auth`: one byte, and a number that ends older tokens. */
+/**
+ * The keys in the bucket `auth`: a one-byte flag for whether authentication is enabled, and the auth revision, which
+ * invalidates older tokens.
+ */
 export const AUTH = { isOn: 'authEnabled', revision: 'authRevision' } as const;
-/** In the bucket `meta`, in their order. etcd begins at the greatest of these revisions and those of its keys. */
+/**
+ * The keys of the compacted revisions in the bucket `meta`, in sorted order. etcd starts at the highest of these
+ * revisions and those of its keys.
+ */
 export const COMPACTIONS = ['finishedCompactRev', 'scheduledCompactRev'];
 
-/** A revision is its number, `_` and the place of the change in it. A deletion has a `t` behind that. */
+/**
+ * An encoded revision is the revision (8 bytes), `_`, and the index of the change within that revision (8 bytes). A
+ * deletion has an additional `t` at the end.
+ */
 const REVISION_BYTES = 17;
 const SEPARATOR = 0x5f;
 const TOMBSTONE = 0x74;
@@ -41,7 +50,7 @@ export function revisionBytes(revision: bigint, sub: number): Buffer {
   return bytes;
 }
 
-/** Undefined for bytes that are no revision. */
+/** Decodes a revision. Returns undefined if the bytes do not have that format. */
 export function revisionIn(bytes: Buffer): bigint | undefined {
   const isSound = (bytes.length === REVISION_BYTES || isTombstone(bytes)) && bytes[8] === SEPARATOR;
   return isSound ? bytes.readBigUInt64BE() : undefined;

@@ -1,6 +1,6 @@
 /**
- * A merge sort for more than fits into memory. etcd keeps keys in the order of their revisions, and a state has them in
- * that of their names.
+ * An external merge sort, for data that does not fit in memory. It is needed because an etcd snapshot orders keys by
+ * revision, while Synod's snapshot records order them by name.
  */
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, closeSync, openSync, unlinkSync } from 'node:fs';
@@ -10,26 +10,26 @@ import { ByteReader, putVarint, varintSize } from '../../../../shared/machine/by
 import { readAt } from '../read-at.ts';
 
 export interface Pair {
-  /** Bytes as Latin-1, which compares as they do. */
+  /** The key's bytes as a Latin-1 string, which sorts in the same order as the bytes. */
   readonly key: string;
   readonly value: Uint8Array;
 }
 
 export interface SorterLimits {
-  /** Sorted in memory at a time. */
+  /** The size of a run: this many bytes are sorted in memory and then written to the scratch file. */
   readonly runBytes: number;
-  /** Merged at a time, each with one block in memory. */
+  /** Maximum number of runs merged at once. Each needs one block in memory. */
   readonly runs: number;
 }
 
 const LIMITS: SorterLimits = { runBytes: 32 * 1024 * 1024, runs: 32 };
-/** What the objects of a pair take in memory. */
+/** The estimated memory overhead of the JavaScript objects for one pair. */
 const PAIR_BYTES = 192;
-/** Pairs lie in the file in blocks of about this size, each behind its length. */
+/** The approximate size of a block of pairs in the scratch file. Each block is preceded by its length. */
 const BLOCK_BYTES = 64 * 1024;
 const LENGTH_BYTES = 4;
 
-/** Add all pairs, and then go through it, as often as needed. Pairs of one key stay in their order. */
+/** Sorts pairs by key. Add all pairs first, then iterate as often as needed. The sort is stable. */
 export class Sorter implements Iterable<Pair> {
   readonly #folder: string;
   readonly #limits: SorterLimits;
@@ -39,7 +39,7 @@ export class Sorter implements Iterable<Pair> {
   #file: number | undefined;
   #fileBytes = 0;
 
-  /** `folder`: for a scratch file, if one is needed. */
+  /** A scratch file is created in the given directory if the pairs do not fit in memory. */
   constructor(folder: string, limits = LIMITS) {
     this.#folder = folder;
     this.#limits = limits;
@@ -83,7 +83,7 @@ export class Sorter implements Iterable<Pair> {
   }
 }
 
-/** It has no name, so it goes with this process, however that ends. */
+/** Opens a file and unlinks it immediately, so that it disappears when this process ends, even by a crash. */
 function scratchFile(folder: string): number {
   const path = join(folder, `synod-sort-${randomBytes(8).toString('hex')}`);
   const file = openSync(path, 'ax+', 0o600);

@@ -1,4 +1,4 @@
-/** The records of a state as a snapshot of etcd. */
+/** Converts Synod's snapshot records to an etcd snapshot file. */
 import { idKey } from '../../../../shared/base/id-key.ts';
 import { decodeText } from '../../../../shared/base/text.ts';
 import { nameOf } from '../../../../shared/client/store/keys.ts';
@@ -20,21 +20,24 @@ import { Sorter } from './sorter.ts';
 import type { Pair } from './sorter.ts';
 
 export interface EtcdFileOptions extends Pick<CopyOptions, 'rootPassword' | 'askPassword'> {
-  /** For scratch files, which need as much space as the state. */
+  /** The directory for scratch files, which need about as much space as the store's contents. */
   readonly folder: string;
   readonly unixMs: number;
 }
 
 export interface EtcdFacts {
-  /** At which etcd goes on. */
+  /** The revision at which an etcd restored from the file starts. */
   readonly revision: number;
-  /** Whether etcd serves callers who do not log in. */
+  /** Whether the restored etcd serves unauthenticated clients. */
   readonly isOpen: boolean;
-  /** They need new passwords. */
+  /** The users whose password hashes etcd cannot use, and who need new passwords. */
   readonly users: readonly string[];
 }
 
-/** Takes all records, and then hands the database to `use`, in pieces and without its checksum. */
+/**
+ * Consumes all records, and then passes the bbolt database to `use` as a sequence of chunks. The trailing checksum of a
+ * snapshot is not included.
+ */
 export async function withEtcdFile<T>(
   records: AsyncIterable<Recorded>,
   options: EtcdFileOptions,
@@ -43,7 +46,7 @@ export async function withEtcdFile<T>(
   const state = new State(options);
   try {
     for await (const record of records) {
-      // All users are known by now, and nobody should be asked only after the long part.
+      // Users precede keys, so root is known by the first key. Prompt now instead of after the long copy of the keys.
       if (record.$case === 'key' && !state.isRootSettled) await state.settleRoot();
       state.add(record);
     }
@@ -78,7 +81,7 @@ class State {
         return;
       case 'lease':
         this.#leases.add(idKey(value.id));
-        // It begins its time anew, as after an install.
+        // With a remaining TTL of 0, etcd gives the lease its full TTL again, as an install into Synod does.
         return leases.add(nameOf(numberBytes(value.id)), SnapshotLease.encode({ ...value, ttl: 0n }).finish());
       case 'role':
         return roles.add(nameOf(value.name), Role.encode(value).finish());
@@ -87,14 +90,18 @@ class State {
         else this.#addUser(value);
         return;
       case 'key':
-        // Its lease has ended, and the store was about to delete it. etcd would keep it for ever.
+        // Skip a key whose lease has ended. The store was about to delete it, and etcd would keep it forever.
         if (value.lease !== 0n && !this.#leases.has(idKey(value.lease))) return;
-        // Keys may share a revision. Nobody can watch it any more, so their order in it does not matter.
+        // Several keys can share a revision, so a counter makes their entries unique. Their order within the revision
+        // does not matter, because it counts as compacted and cannot be watched.
         return keys.add(nameOf(revisionBytes(value.modRevision, this.#keys++)), encoded(KeyValue, value));
     }
   }
 
-  /** With login on, an etcd whose root cannot log in could never be managed. */
+  /**
+   * Adds the user root, and prompts for a password if authentication is enabled and root has no usable one. Otherwise
+   * nobody could administer the restored etcd.
+   */
   async settleRoot(): Promise<void> {
     this.isRootSettled = true;
     const root = this.#root;
@@ -113,16 +120,19 @@ class State {
     return { revision, isOpen: !this.#origin.auth, users: this.#withoutPassword };
   }
 
-  /** As after an install, all below the first revision counts as compacted, so every old watcher lists again. */
+  /**
+   * Returns the contents of all buckets. As after an install, everything below the first revision is marked as
+   * compacted, which forces old watchers to list the keys again.
+   */
   buckets(): Buckets {
     const { keys, leases, roles, users } = this.#sorters;
     const revision = BigInt(this.facts().revision);
     const auth = [
       { key: AUTH.isOn, value: Uint8Array.of(Number(this.#origin.auth)) },
-      // Above that of any earlier etcd, whose signed tokens may still be around.
+      // Use an auth revision above that of any earlier etcd, to invalidate signed tokens that clients may still have.
       { key: AUTH.revision, value: numberBytes(revision) },
     ];
-    // With no version of the storage in it, every etcd from 3.4 on takes the file.
+    // The bucket `meta` gets no storage version, so that every etcd from 3.4 on accepts the file.
     const meta = COMPACTIONS.map((key) => ({ key, value: revisionBytes(revision, 0) }));
     return new Map<string, Iterable<Pair>>([
       [BUCKET.keys, keys],
@@ -146,7 +156,7 @@ class State {
       name: user.name,
       // No password matches an empty hash.
       password: isLost ? new Uint8Array(0) : user.password,
-      // etcd looks for a role by bisection.
+      // Sort the roles, because etcd finds them by binary search.
       roles: sortByBytes(user.roles),
       options: { noPassword: user.options?.noPassword === true },
     });
@@ -154,7 +164,7 @@ class State {
   }
 }
 
-/** etcd checks no hash but bcrypt's. */
+/** Whether the user logs in with a password but has no bcrypt hash, the only kind that etcd can verify. */
 function needsPassword({ password, options }: User): boolean {
   return options?.noPassword !== true && bcryptCostOf(decodeText(password)) === undefined;
 }

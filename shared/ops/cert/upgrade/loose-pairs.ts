@@ -1,4 +1,7 @@
-/** Up to 0.3.0, `synodctl cert` and `npm start` wrote each pair beside the authority, as `acceptor-4.crt` and `acceptor-4.key`. */
+/**
+ * Converts the certificate layout of release 0.3.0 and earlier, in which each certificate and key lay next to the
+ * authority, as `acceptor-4.crt` and `acceptor-4.key`.
+ */
 import { existsSync, linkSync, readdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import type { X509Certificate } from 'node:crypto';
 import { join, relative } from 'node:path';
@@ -11,8 +14,9 @@ const LOOSE = /^((?:acceptor|proposer|learner|operator|client|reader)(?:-.+)?)\.
 const KINDS = ['key', 'crt'];
 
 /**
- * Moves each such pair into the directory of its holder, unless that has a newer one. The old names become symbolic
- * links, because settings and scripts still name them. After a crash, the next call finishes the work.
+ * Moves each certificate and key in the old layout into its holder's directory, unless a newer certificate is already
+ * there. The old names become symbolic links, because settings and scripts may still use them. If this is interrupted,
+ * the next call finishes the work.
  */
 export function convertLoosePairs(authority: string, dir: string): void {
   if (!existsSync(join(authority, 'ca.crt'))) return;

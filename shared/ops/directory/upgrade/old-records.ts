@@ -1,4 +1,7 @@
-/** Up to 0.3.0, `npm start` and restores wrote `cluster.json` and `never-ready`, and an embedded cluster wrote `embedded.json`. */
+/**
+ * Reads the cluster records of release 0.3.0 and earlier: `cluster.json` and `never-ready` from `npm start` and
+ * restores, and `embedded.json` from embedded clusters.
+ */
 import { join } from 'node:path';
 import { removeFile } from '../../../process/files.ts';
 import { textIn } from '../../cert/read.ts';
@@ -7,13 +10,19 @@ import { parseRecord } from '../record.ts';
 import type { ClusterRecord } from '../record.ts';
 
 const RECORDS = ['cluster.json', 'embedded.json'];
-/** This file was there until the cluster was first ready. It was empty until the first disks were known. */
+/**
+ * A marker file that existed until the cluster first became ready. It was empty at first, and then held the ids of the
+ * acceptors' disks.
+ */
 const NEVER_READY = 'never-ready';
 
-/** The files that such a release may have left in a directory. */
+/** All files of the old record format that may be in a directory, including temporary ones. */
 export const OLD_FILES = [...RECORDS, NEVER_READY].flatMap((name) => [name, `${name}.tmp`]);
 
-/** Reads those files as a record, and changes nothing. Throws as `parseRecord`. */
+/**
+ * Reads a record in the old format, without modifying any file. Returns undefined if there is none, and throws
+ * FAILED_PRECONDITION if it is invalid.
+ */
 export function readOldRecord(dir: string, remedy: string): ClusterRecord | undefined {
   for (const name of RECORDS) {
     const text = textIn(join(dir, name));
@@ -31,7 +40,10 @@ export function readOldRecord(dir: string, remedy: string): ClusterRecord | unde
   return undefined;
 }
 
-/** The init of 0.3.0 let further acceptors into `cluster.env`. The record's disks tell which of them are the founders. */
+/**
+ * Reduces a list of acceptors to the founders, which are those with a disk in the record. Release 0.3.0 of init allowed
+ * acceptors that were added later in `cluster.env`.
+ */
 export function repairAcceptors(list: string | undefined, record: ClusterRecord | undefined): string | undefined {
   const disks = record?.disks;
   if (list === undefined || disks === undefined) return list;
@@ -40,7 +52,7 @@ export function repairAcceptors(list: string | undefined, record: ClusterRecord 
   return first.length === all.length ? list : formatMembers('acceptor', first);
 }
 
-/** Call this only once the new record is durable. */
+/** Deletes the files of the old format. Call this only after the new record is durable. */
 export function removeOldRecords(dir: string): void {
   for (const name of OLD_FILES) removeFile(join(dir, name));
 }
