@@ -95,20 +95,20 @@ export function whole(min: number, max: number): Kind {
 /** Throws a TypeError for an unknown option or a value of the wrong kind. Undefined counts as omitted. */
 export function checkOptions<T extends object>(call: string, options: T, kinds: Kinds<T>): void {
   if (typeof options !== 'object' || (options as unknown) === null || Array.isArray(options))
-    throw new TypeError(`the options of ${call} must be an object, not ${shown(options)}`);
+    throw new TypeError(`the options of ${call} must be an object, not ${describeArgument(options)}`);
   if (options instanceof AbortSignal) throw new TypeError(`the options of ${call} are a signal: write { signal }`);
   for (const [name, given] of Object.entries(options) as [string, unknown][]) {
     const kind = Object.hasOwn(kinds, name) ? kinds[name as keyof T] : undefined;
     if (kind === undefined)
       throw new TypeError(`${call} has no option ${JSON.stringify(name)}: it takes ${Object.keys(kinds).join(', ')}`);
     if (given !== undefined && !kind.holds(given))
-      throw new TypeError(`the option ${name} of ${call} must be ${kind.must}, not ${shown(given)}`);
+      throw new TypeError(`the option ${name} of ${call} must be ${kind.must}, not ${describeArgument(given)}`);
   }
 }
 
 /** Throws a TypeError for an argument of the wrong kind. */
 export function checkArgument(what: string, given: unknown, kind: Kind): void {
-  if (!kind.holds(given)) throw new TypeError(`${what} must be ${kind.must}, not ${shown(given)}`);
+  if (!kind.holds(given)) throw new TypeError(`${what} must be ${kind.must}, not ${describeArgument(given)}`);
 }
 
 /** A log that clients may propose to. */
@@ -117,38 +117,38 @@ export function checkLog(log: string): void {
 }
 
 export function checkRequestId(id: string): void {
-  refusing(() => readRequestId(id));
+  rethrowAsClientError(() => readRequestId(id));
 }
 
 /** A log that clients may read, including internal ones. */
 export function checkRead(log: string, read = logName): void {
-  if (typeof log !== 'string') throw new TypeError(`the name of a log must be a string, not ${shown(log)}`);
-  refusing(() => read(log));
+  if (typeof log !== 'string') throw new TypeError(`the name of a log must be a string, not ${describeArgument(log)}`);
+  rethrowAsClientError(() => read(log));
 }
 
 /**
  * The bytes of a value; strings are encoded as UTF-8. Copied, because the value may have to be sent again after the
  * caller has reused the memory.
  */
-export function bytesOf(value: string | Uint8Array, what = 'value'): Uint8Array {
+export function encodeArgument(value: string | Uint8Array, what = 'value'): Uint8Array {
   if (typeof value === 'string') {
     // An encoder would replace it by U+FFFD, and a different value would be chosen.
     if (/\p{Surrogate}/u.test(value))
       throw new TypeError(`the ${what} holds half a surrogate pair, which UTF-8 cannot say: give bytes instead`);
   } else if (!types.isUint8Array(value))
-    throw new TypeError(`a ${what} must be a string or a Uint8Array (a Buffer is one), not ${shown(value)}`);
+    throw new TypeError(`a ${what} must be a string or a Uint8Array (a Buffer is one), not ${describeArgument(value)}`);
   return Buffer.from(value as Uint8Array);
 }
 
 /** The same for the value of a proposal, whose size is limited. */
-export function bytesOfValue(value: string | Uint8Array): Uint8Array {
-  const bytes = bytesOf(value);
-  refusing(() => readPayload(bytes));
+export function encodePayload(value: string | Uint8Array): Uint8Array {
+  const bytes = encodeArgument(value);
+  rethrowAsClientError(() => readPayload(bytes));
   return bytes;
 }
 
 /** Refuses what a cluster would refuse, before anything is sent. */
-function refusing(read: () => unknown): void {
+function rethrowAsClientError(read: () => unknown): void {
   try {
     read();
   } catch (error) {
@@ -157,7 +157,7 @@ function refusing(read: () => unknown): void {
   }
 }
 
-function shown(given: unknown): string {
+function describeArgument(given: unknown): string {
   if (typeof given === 'string') return JSON.stringify(given.length > 40 ? `${given.slice(0, 39)}…` : given);
   if (given === null || ['number', 'boolean', 'undefined', 'bigint'].includes(typeof given)) return String(given);
   if (Array.isArray(given)) return 'an array';

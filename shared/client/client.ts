@@ -42,7 +42,7 @@ import {
   SLOT,
   TEXT,
   USER,
-  bytesOfValue,
+  encodePayload,
   checkLog,
   checkOptions,
   checkRead,
@@ -50,13 +50,13 @@ import {
   oneOf,
 } from './arguments.ts';
 import type { Kinds } from './arguments.ts';
-import { counterOf } from './counter.ts';
-import { readEntry, readTold } from './entries.ts';
+import { createCounter } from './counter.ts';
+import { readEntry, readKnownProgress } from './entries.ts';
 import { ClientError, onEnd } from './errors.ts';
 import { ATTEMPT_MS } from './failures.ts';
 import { withFirstCluster } from './first-cluster.ts';
 import { ANY_CLIENT, LeaderSearch } from './leader-search.ts';
-import { definitionOf, methodsOf } from './machine/methods.ts';
+import { definitionOf, createMethods } from './machine/methods.ts';
 import type { Emitted, EventOf, Machine, MachineClient } from './machine/types.ts';
 import { defaultAddresses } from './addresses.ts';
 import type { Addresses } from './addresses.ts';
@@ -68,9 +68,9 @@ import { Routes } from './routes.ts';
 import { Session, newClientKey } from './session.ts';
 import { StoreClient } from './store/client.ts';
 import { StoredConsumer } from './store/consumer.ts';
-import { electionOf, leaseOf, lockOf } from './store/holding.ts';
+import { createElection, takeLease, takeLock } from './store/coordination.ts';
 import { eventSource, logSource } from './store/sources.ts';
-import { latestOf, storeOf, watchOf } from './store/store.ts';
+import { watchLatest, createStore, watchKeys } from './store/store.ts';
 import type {
   Change,
   Consumer,
@@ -85,7 +85,7 @@ import type {
   Store,
   WatchOptions,
 } from './store/types.ts';
-import { streamOf } from './streams.ts';
+import { createStream } from './streams.ts';
 import { subscription } from './subscription.ts';
 import type {
   AskOptions,
@@ -198,8 +198,8 @@ export class SynodClient {
       waitingMax: options.waitingMax ?? 10_000,
     };
     this.#window = new Window(this.#options.attemptMs);
-    const { proposers, learners, stores, findStores, tls } = addressesOf(options);
-    const { header, towards } = withFirstCluster(clientHeader(options.cluster));
+    const { proposers, learners, stores, findStores, tls } = resolveAddresses(options);
+    const { header, connectOptions: towards } = withFirstCluster(clientHeader(options.cluster));
     const passed = { interceptors: [...(towards.interceptors ?? []), ...interceptors] };
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
       new Routes(role, addresses, realRandom.next(), realClock, { ...passed, secured: securedBy(tls, role) });
@@ -212,7 +212,7 @@ export class SynodClient {
     const { user } = options;
     const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice, interceptors };
     this.#stores = new StoreClient(place);
-    this.store = storeOf(this.#stores);
+    this.store = createStore(this.#stores);
   }
 
   /** @internal The id of the cluster that this client keeps to; empty until it is given or has answered. */
@@ -234,13 +234,13 @@ export class SynodClient {
   async propose(log: string, value: string | Uint8Array, options: ProposeOptions = {}): Promise<Proposed> {
     checkOptions('propose', options, PROPOSE);
     checkLog(log);
-    const payload = bytesOfValue(value);
+    const payload = encodePayload(value);
     const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_MULTI;
     const deadline = this.#deadline(options);
     const { requestId } = options;
     if (requestId !== undefined) {
       const proposal = { log, payload, protocol, requestId, ...NO_SESSION, client: new Uint8Array(0), decree: false };
-      return proposed(await this.#propose(proposal, deadline, options), options);
+      return toProposed(await this.#propose(proposal, deadline, options), options);
     }
     for (let reopened = false; ; reopened = true) {
       const session = this.#sessions.get(log) ?? new Session(newClientKey(), this.#options.waitingMax);
@@ -259,7 +259,7 @@ export class SynodClient {
           acknowledged,
           decree: false,
         };
-        return proposed(await this.#propose(proposal, deadline, options), options);
+        return toProposed(await this.#propose(proposal, deadline, options), options);
       } catch (error) {
         if (!(error instanceof ClientError) || !SESSION_OVER.has(error.code)) throw error;
         // With outcome none, this proposal did not take effect in its session, so it may be sent in a new one, once.
@@ -286,13 +286,13 @@ export class SynodClient {
   async decide(log: string, value: string | Uint8Array, options: DecideOptions = {}): Promise<Decided> {
     checkOptions('decide', options, DECIDE);
     checkLog(log);
-    const payload = bytesOfValue(value);
+    const payload = encodePayload(value);
     // A separate id, so that the answer says whether *this* value was chosen, not another one of the same client.
     const client = Buffer.from(newId(), 'hex');
     const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_BASIC;
     const proposal = { log, payload, protocol, client, ...NO_SESSION, decree: true };
     const answer = await this.#propose(proposal, this.#deadline(options), options);
-    return { ...proposed(answer, options), value: answer.payload, own: answer.own };
+    return { ...toProposed(answer, options), value: answer.payload, own: answer.own };
   }
 
   /**
@@ -369,7 +369,7 @@ export class SynodClient {
   async execute(machine: string, command: string | Uint8Array, options: RequestOptions = {}): Promise<Executed> {
     checkOptions('execute', options, REQUEST);
     const { requestId } = options;
-    const request = { header: this.#header, machine, command: bytesOfValue(command), requestId };
+    const request = { header: this.#header, machine, command: encodePayload(command), requestId };
     const send = (): Promise<Executed> =>
       this.#toLearner(
         machine,
@@ -400,7 +400,7 @@ export class SynodClient {
   askWithSlot(machine: string, question: string | Uint8Array, options: AskOptions): Promise<AskResponse> {
     checkOptions('ask', options, ASK);
     const { linearizable = true } = options;
-    const request = { header: this.#header, machine, question: bytesOfValue(question), linearizable };
+    const request = { header: this.#header, machine, question: encodePayload(question), linearizable };
     return this.#toLearner(machine, options, (attempt) =>
       attempt.connection.unary(LearnerServiceService.ask, request, callTuning(attempt, options)),
     );
@@ -430,7 +430,7 @@ export class SynodClient {
    */
   machine<Definition>(machine: Machine<Definition>): MachineClient<Definition> {
     const { name } = definitionOf(machine);
-    return methodsOf(machine, {
+    return createMethods(machine, {
       execute: async (command, options) =>
         (await this.execute(name, command, { ...options, requestId: options.requestId ?? newId() })).result,
       ask: (question, options) => this.ask(name, question, options),
@@ -455,7 +455,7 @@ export class SynodClient {
   subscribe(log: string, options: SubscribeOptions = {}): Stream<Entry> {
     checkOptions('subscribe', options, SUBSCRIBE);
     checkRead(log);
-    return streamOf([options.signal], (signal) =>
+    return createStream([options.signal], (signal) =>
       subscription({
         ...options,
         signal,
@@ -506,7 +506,7 @@ export class SynodClient {
    * ```
    */
   watch(key: string | Uint8Array, options: WatchOptions = {}): Stream<Change> {
-    return watchOf(this.#stores, key, options);
+    return watchKeys(this.#stores, key, options);
   }
 
   /**
@@ -525,7 +525,7 @@ export class SynodClient {
    * ```
    */
   latest(key: string | Uint8Array, options: CallOptions = {}): Stream<KeyValue | undefined> {
-    return latestOf(this.#stores, key, options);
+    return watchLatest(this.#stores, key, options);
   }
 
   /**
@@ -539,7 +539,7 @@ export class SynodClient {
    * ```
    */
   lease(options: LeaseOptions = {}): Promise<Lease> {
-    return leaseOf(this.#stores, options);
+    return takeLease(this.#stores, options);
   }
 
   /**
@@ -562,7 +562,7 @@ export class SynodClient {
    * ```
    */
   lock(name: string | Uint8Array, options: LeaseOptions = {}): Promise<Lock> {
-    return lockOf(this.#stores, name, options);
+    return takeLock(this.#stores, name, options);
   }
 
   /**
@@ -578,7 +578,7 @@ export class SynodClient {
    * ```
    */
   election(name: string | Uint8Array, options: ElectionOptions = {}): Election {
-    return electionOf(this.#stores, name, options);
+    return createElection(this.#stores, name, options);
   }
 
   /**
@@ -592,7 +592,7 @@ export class SynodClient {
    * ```
    */
   counter(name: string): Counter {
-    return counterOf(this, name);
+    return createCounter(this, name);
   }
 
   /**
@@ -751,7 +751,7 @@ function behindOthers(time: string): string {
 }
 
 /** The addresses of the options. Only a program that gives none at all gets those of the environment. */
-function addressesOf({ proposers, learners, stores, tls }: ClientOptions): Addresses {
+function resolveAddresses({ proposers, learners, stores, tls }: ClientOptions): Addresses {
   if ((proposers ?? learners ?? stores) === undefined) {
     const found = defaultAddresses(process.env);
     return { ...found, tls: tls ?? found.tls };
@@ -794,8 +794,8 @@ function proposeOnce(
       if (isOver()) return;
       try {
         for (const each of progress) {
-          const told = readTold(each);
-          if (told !== undefined) onProgress(told);
+          const known = readKnownProgress(each);
+          if (known !== undefined) onProgress(known);
         }
       } catch (error) {
         // Thrown by the caller's own function: the call rejects with it.
@@ -814,15 +814,15 @@ function proposeOnce(
 
 const PATHS: readonly (Path | undefined)[] = [undefined, 'fast', 'recovered', 'classic'];
 
-function proposed(response: ProposeResponse, { onProgress }: ProgressOptions): Proposed {
+function toProposed(response: ProposeResponse, { onProgress }: ProgressOptions): Proposed {
   const { log, slot, leader, session, sequence } = response;
-  const ballot = ballotOf(response.ballot);
+  const ballot = readOptionalBallot(response.ballot);
   onProgress?.({ kind: 'chosen', slot, ballot, leader });
   const id = { client: Buffer.from(response.client).toString('hex'), session, sequence };
   const way = { path: PATHS[response.path], rounds: response.rounds === 0 ? undefined : response.rounds };
   return { log, id, slot, ballot, leader, ...way };
 }
 
-function ballotOf(ballot: WireBallot | undefined): Ballot | undefined {
+function readOptionalBallot(ballot: WireBallot | undefined): Ballot | undefined {
   return ballot === undefined ? undefined : readBallot(ballot, 'ballot');
 }

@@ -12,7 +12,7 @@ interface Machines {
   ask(machine: string, question: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-export function counterOf(machines: Machines, name: string): Counter {
+export function createCounter(machines: Machines, name: string): Counter {
   checkArgument('the name of a counter', name, TEXT);
   return {
     async add(by = 1, options = {}) {

@@ -34,7 +34,7 @@ export function readEntry(entry: LearnedEntry): Entry {
 }
 
 /** Undefined for progress that this version does not know. It is only informative, so it can be skipped. */
-export function readTold(wire: WireProgress): Told | undefined {
+export function readKnownProgress(wire: WireProgress): Told | undefined {
   try {
     return readProgress(wire, (acceptor) => acceptor);
   } catch (error) {

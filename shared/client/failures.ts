@@ -55,8 +55,8 @@ export class Failures {
     this.#unreachable = error.unreachable ? this.#unreachable + 1 : 0;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
     // A member that is down says less than another one that answers.
-    const saysLittle = isCutShort || isOtherRole(error) || (error.unreachable && !this.areAllUnreachable);
-    if (!error.silent && (!saysLittle || this.#cause === undefined)) this.#cause = error;
+    const isUninformative = isCutShort || isOtherRole(error) || (error.unreachable && !this.areAllUnreachable);
+    if (!error.silent && (!isUninformative || this.#cause === undefined)) this.#cause = error;
   }
 
   /** A member has answered. */
@@ -104,9 +104,9 @@ export class Failures {
   }
 
   /** What a member has said, if all were tried and each that could be reached has said the like. */
-  saidByAll(isAlike: (error: ClientError) => boolean): ClientError | undefined {
-    const said = this.#errors().filter((error) => !error.unreachable);
-    return this.#last.size >= this.#size() && said.every(isAlike) ? said[0] : undefined;
+  reportedByAll(isAlike: (error: ClientError) => boolean): ClientError | undefined {
+    const reported = this.#errors().filter((error) => !error.unreachable);
+    return this.#last.size >= this.#size() && reported.every(isAlike) ? reported[0] : undefined;
   }
 
   /**

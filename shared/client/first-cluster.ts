@@ -9,16 +9,16 @@ import type { Reason } from '../base/reasons.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { CLUSTER_HEADER, OUTCOME_TRAILER, REASON_TRAILER } from '../wire/status.ts';
-import type { Towards } from './routes.ts';
+import type { MemberConnectOptions } from './routes.ts';
 
 /**
  * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or has had a
  * subscription there. Members of other clusters refuse it then. A call that began earlier names none, so its answer is
  * checked here.
  */
-export function withFirstCluster(given: Header): { header: Header; towards: Towards } {
+export function withFirstCluster(given: Header): { header: Header; connectOptions: MemberConnectOptions } {
   const header = { ...given };
-  if (given.cluster !== '') return { header, towards: {} };
+  if (given.cluster !== '') return { header, connectOptions: {} };
   const check: Interceptor = (options, nextCall) => {
     const call = nextCall(options);
     if (header.cluster !== '') return new InterceptingCall(call);
@@ -35,7 +35,7 @@ export function withFirstCluster(given: Header): { header: Header; towards: Towa
       },
     });
   };
-  return { header, towards: { interceptors: [check] } };
+  return { header, connectOptions: { interceptors: [check] } };
 }
 
 function checking(
@@ -46,9 +46,9 @@ function checking(
 ): InterceptingListener {
   let refusal: StatusObject | undefined;
   let cluster: string | undefined;
-  const isTaken = (): boolean => {
+  const isAccepted = (): boolean => {
     if (refusal === undefined && header.cluster !== '' && cluster !== undefined && cluster !== header.cluster) {
-      refusal = refusalOf(header.cluster, cluster);
+      refusal = otherClusterStatus(header.cluster, cluster);
       cancel();
     }
     return refusal === undefined;
@@ -56,13 +56,13 @@ function checking(
   return {
     onReceiveMetadata: (headers) => {
       cluster = headers.get(CLUSTER_HEADER)[0]?.toString();
-      if (isTaken()) listener.onReceiveMetadata(headers);
+      if (isAccepted()) listener.onReceiveMetadata(headers);
     },
     onReceiveMessage: (message: unknown) => {
       // Other headers do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes
       // null for no answer.
       if (header.cluster === '' && message !== null) header.cluster = cluster ?? '';
-      if (isTaken()) listener.onReceiveMessage(message);
+      if (isAccepted()) listener.onReceiveMessage(message);
     },
     onReceiveStatus: (received) => {
       // A subscription may have stayed idle, and must not go on in another cluster.
@@ -82,7 +82,7 @@ function isRefusal({ code, metadata }: StatusObject): boolean {
 }
 
 /** Like a member's refusal, but the other cluster has taken this request. */
-function refusalOf(first: string, other: string): StatusObject {
+function otherClusterStatus(first: string, other: string): StatusObject {
   const quoted = (id: string): string => JSON.stringify(shortened(id, 100));
   const metadata = new Metadata();
   metadata.set(OUTCOME_TRAILER, 'unknown');

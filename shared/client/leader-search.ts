@@ -62,7 +62,7 @@ export class LeaderSearch {
   readonly #calls = new Set<Call>();
   #timer: NodeJS.Timeout | undefined;
   /** When each proposer last answered a call. */
-  readonly #heardAt = new WeakMap<Connection, number>();
+  readonly #answeredAt = new WeakMap<Connection, number>();
 
   constructor(routes: Routes, header: Header) {
     this.#routes = routes;
@@ -78,11 +78,11 @@ export class LeaderSearch {
     return new Promise((resolve, reject) => {
       const call = { waiting, sentAt: realClock.now(), reject };
       this.#calls.add(call);
-      this.#timer ??= setInterval(this.#look.bind(this), WATCH_MS).unref();
+      this.#timer ??= setInterval(this.#checkCalls.bind(this), WATCH_MS).unref();
       answer.then(
         (value) => {
           this.#calls.delete(call);
-          this.#heardAt.set(waiting.connection, realClock.now());
+          this.#answeredAt.set(waiting.connection, realClock.now());
           resolve(value);
         },
         (error: unknown) => {
@@ -93,7 +93,7 @@ export class LeaderSearch {
     });
   }
 
-  #look(): void {
+  #checkCalls(): void {
     if (this.#calls.size === 0) {
       clearInterval(this.#timer);
       this.#timer = undefined;
@@ -101,21 +101,21 @@ export class LeaderSearch {
     const now = realClock.now();
     for (const call of this.#calls) {
       const { connection, log } = call.waiting;
-      const heardAt = this.#heardAt.get(connection);
-      if (now - Math.max(call.sentAt, heardAt ?? call.sentAt) <= ASK_AFTER_MS) continue;
+      const answeredAt = this.#answeredAt.get(connection);
+      if (now - Math.max(call.sentAt, answeredAt ?? call.sentAt) <= ASK_AFTER_MS) continue;
       // One call asks for all of its log.
       void this.watch(`${connection.address} ${log}`, {
         ...call.waiting,
-        isSilent: () => this.#calls.has(call) && this.#heardAt.get(connection) === heardAt,
+        isSilent: () => this.#calls.has(call) && this.#answeredAt.get(connection) === answeredAt,
         onMoved: () => {
-          this.#giveUp(call.waiting);
+          this.#abandonAttempts(call.waiting);
         },
       });
     }
   }
 
   /** Ends the attempts of all calls for this log at this proposer. */
-  #giveUp({ connection, log }: Waiting): void {
+  #abandonAttempts({ connection, log }: Waiting): void {
     const { address } = connection;
     const text = `${address} did not answer, and another proposer leads log "${log}"`;
     const error = new ClientError('UNAVAILABLE', text, 'unknown', { address, leader: this.#routes.pick(log).address });
@@ -152,11 +152,11 @@ export class LeaderSearch {
       silent.isSilent() && !routes.closed.aborted && routes.others(connection).includes(other);
     for (let asked = 0; ; asked++) {
       const before = this.#questions.get(other) ?? Promise.resolve();
-      const question = before.then(() => (isWanted() ? this.#welcomeOf(other, silent) : undefined));
+      const question = before.then(() => (isWanted() ? this.#fetchWelcome(other, silent) : undefined));
       this.#questions.set(other, question);
       const welcome = await question;
       if (!isWanted()) return;
-      if (welcome !== undefined && this.#isNews(other, welcome, silent.leader, hasLed)) {
+      if (welcome !== undefined && this.#namesNewLeader(other, welcome, silent.leader, hasLed)) {
         routes.prefer(other);
         routes.leads(log, other, welcome);
         // The new leader may be the silent proposer itself.
@@ -167,7 +167,12 @@ export class LeaderSearch {
     }
   }
 
-  #isNews(other: Connection, welcome: ProposeStreamWelcome, leader: number | undefined, hasLed: boolean): boolean {
+  #namesNewLeader(
+    other: Connection,
+    welcome: ProposeStreamWelcome,
+    leader: number | undefined,
+    hasLed: boolean,
+  ): boolean {
     if (welcome.leader === undefined) return false;
     if (leader !== undefined && welcome.leader !== leader) return true;
     // The silent proposer may only forward, and wait for a leader that is gone or too slow. So the leader must speak
@@ -176,7 +181,7 @@ export class LeaderSearch {
   }
 
   /** Opens a stream only for its welcome. Undefined if none comes in time. */
-  #welcomeOf(connection: Connection, { log, client }: Waiting): Promise<ProposeStreamWelcome | undefined> {
+  #fetchWelcome(connection: Connection, { log, client }: Waiting): Promise<ProposeStreamWelcome | undefined> {
     const hello = { header: this.#header, log, protocol: Protocol.PROTOCOL_MULTI, client, session: ANY_SESSION };
     return new Promise((resolve) => {
       const stream = connection.bidi(ProposerServiceService.proposeStream, { timeoutMs: DEFAULT_TIMING.roundMs });

@@ -86,7 +86,7 @@ function finalError(call: MemberCall, failures: Failures, failure: Failure): Cli
   const stopped = call.effect === 'none' ? undefined : stoppedEverywhere(failures);
   if (stopped !== undefined) return stopped.with({ code: 'FAILED_PRECONDITION', outcome });
   // If every member that answered belongs to another cluster, report that instead of the timeout.
-  const foreign = failures.saidByAll(isForeign);
+  const foreign = failures.reportedByAll(isForeign);
   if (foreign !== undefined) return foreign.withOutcome(outcome);
   const { cause = last, areAllUnreachable: unreachable } = failures;
   const message = `not done within ${call.deadline.text} and ${attempts} ${attempts === 1 ? 'try' : 'tries'}; last: ${cause.message}`;
@@ -95,7 +95,7 @@ function finalError(call: MemberCall, failures: Failures, failure: Failure): Cli
 }
 
 function stoppedEverywhere(failures: Failures): ClientError | undefined {
-  return failures.saidByAll(({ reason }) => reason === 'log-stopped');
+  return failures.reportedByAll(({ reason }) => reason === 'log-stopped');
 }
 
 function throwIfCancelled({ deadline, routes }: MemberCall): void {

@@ -26,8 +26,8 @@ import type {
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { codeOf } from '../wire/status.ts';
-import { bytesOfValue } from './arguments.ts';
-import { readTold } from './entries.ts';
+import { encodePayload } from './arguments.ts';
+import { readKnownProgress } from './entries.ts';
 import { ClientError, asClientError, closedError, isForeign, isOtherCluster, onEnd } from './errors.ts';
 import { Failures, doubled } from './failures.ts';
 import { ASK_AFTER_MS, WATCH_MS } from './leader-search.ts';
@@ -35,7 +35,7 @@ import type { LeaderSearch } from './leader-search.ts';
 import { callBackoff } from './retry.ts';
 import { CONNECT_MS, notReached } from './routes.ts';
 import type { Routes } from './routes.ts';
-import { newClientKey, windowOf } from './session.ts';
+import { newClientKey, clampWindow } from './session.ts';
 import type { ProposalId, Proposed, ProposeStreamOptions, StreamAnswer } from './types.ts';
 import { Unanswered } from './unanswered.ts';
 import { Waiters } from './waiting.ts';
@@ -69,7 +69,7 @@ export class ProposeStream {
   readonly #inFlightMax: number;
   readonly #backoff = callBackoff();
   /** Proposals without an answer. */
-  readonly #open = new Unanswered();
+  readonly #proposals = new Unanswered();
   /** Callers that wait for the window, and for all answers. */
   readonly #writers = new Waiters();
   readonly #idle = new Waiters();
@@ -85,7 +85,7 @@ export class ProposeStream {
    * This is the second session, and nothing was chosen in it yet. A proposal that is refused now would be refused in a
    * third one, too.
    */
-  #isSecond = false;
+  #isRenewedSession = false;
   #window: number = LIMITS.sessionWindow;
   #flushing = false;
   #full = false;
@@ -106,7 +106,7 @@ export class ProposeStream {
    * before, for slow clusters.
    */
   #silences = 0;
-  #heardAt = realClock.now();
+  #receivedAt = realClock.now();
   #progressAt = realClock.now();
   #state: State;
   readonly #watch: NodeJS.Timeout;
@@ -118,7 +118,7 @@ export class ProposeStream {
     this.#inFlightMax = Math.max(1, Math.min(setup.inFlightMax ?? LIMITS.sessionWindow, LIMITS.sessionWindow));
     this.#state = this.#connect();
     this.#watch = setInterval(() => {
-      this.#look();
+      this.#checkSilence();
     }, WATCH_MS);
   }
 
@@ -145,7 +145,7 @@ export class ProposeStream {
 
   /** Number of proposals without an answer. */
   get unanswered(): number {
-    return this.#open.length;
+    return this.#proposals.length;
   }
 
   /**
@@ -182,8 +182,8 @@ export class ProposeStream {
     if (!Array.isArray(values)) throw new TypeError('write takes an array of values');
     let written = 0;
     try {
-      for (const value of values.map(bytesOfValue)) {
-        while (!this.#takes()) await this.#writers.wait();
+      for (const value of values.map(encodePayload)) {
+        while (!this.#canAccept()) await this.#writers.wait();
         this.#enqueue(value);
         written++;
       }
@@ -205,8 +205,8 @@ export class ProposeStream {
    * ```
    */
   tryWrite(value: string | Uint8Array): boolean {
-    const bytes = bytesOfValue(value);
-    if (!this.#takes()) return false;
+    const bytes = encodePayload(value);
+    if (!this.#canAccept()) return false;
     this.#enqueue(bytes);
     return true;
   }
@@ -224,21 +224,23 @@ export class ProposeStream {
    * ```
    */
   async propose(value: string | Uint8Array, timeoutMs = Infinity): Promise<Proposed> {
-    const bytes = bytesOfValue(value);
+    const bytes = encodePayload(value);
     const end = realClock.now() + timeoutMs;
     while (!this.#isInWindow())
-      await this.#writers.wait({ timeout: { ms: end - realClock.now(), error: () => this.#late(timeoutMs, 'none') } });
+      await this.#writers.wait({
+        timeout: { ms: end - realClock.now(), error: () => this.#timeoutError(timeoutMs, 'none') },
+      });
     return new Promise((resolve, reject) => {
       const sequence = this.#enqueue(bytes);
       const giveUp = (): void => {
         this.#giveUp(sequence, timeoutMs);
       };
       const cancel = timeoutMs === Infinity ? undefined : realClock.after(Math.max(0, end - realClock.now()), giveUp);
-      this.#open.wait(sequence, { resolve, reject, cancel });
+      this.#proposals.wait(sequence, { resolve, reject, cancel });
     });
   }
 
-  #late(timeoutMs: number, outcome: Outcome, what = 'not chosen'): ClientError {
+  #timeoutError(timeoutMs: number, outcome: Outcome, what = 'not chosen'): ClientError {
     const last = this.#lastFailure === '' ? '' : `; last: ${this.#lastFailure}`;
     return new ClientError(
       'DEADLINE_EXCEEDED',
@@ -248,13 +250,13 @@ export class ProposeStream {
   }
 
   #giveUp(sequence: number, timeoutMs: number): void {
-    if (sequence <= this.#open.sent) {
-      this.#open.leave(sequence)?.reject(this.#late(timeoutMs, 'unknown'));
+    if (sequence <= this.#proposals.sent) {
+      this.#proposals.leave(sequence)?.reject(this.#timeoutError(timeoutMs, 'unknown'));
       return;
     }
     // It is not sent any more. That is no answer of a proposer, so the limits for those go on.
-    const error = this.#late(timeoutMs, 'none');
-    this.#open.remove(sequence)?.reject(error);
+    const error = this.#timeoutError(timeoutMs, 'none');
+    this.#proposals.remove(sequence)?.reject(error);
     this.#setup.onAnswer?.({ kind: 'refused', firstSequence: sequence, count: 1, error });
     this.#wake();
   }
@@ -272,9 +274,9 @@ export class ProposeStream {
    * ```
    */
   async finish(): Promise<void> {
-    if (this.#open.length > 0) await this.#idle.wait();
+    if (this.#proposals.length > 0) await this.#idle.wait();
     this.close();
-    this.#open.throwIfRefused();
+    this.#proposals.throwIfRefused();
   }
 
   /**
@@ -300,17 +302,17 @@ export class ProposeStream {
 
   #isInWindow(): boolean {
     if (this.#state.kind === 'closed') throw this.#state.error;
-    return this.#open.next - this.#open.floor <= Math.min(this.#window, this.#inFlightMax);
+    return this.#proposals.next - this.#proposals.floor <= Math.min(this.#window, this.#inFlightMax);
   }
 
-  #takes(): boolean {
-    this.#open.throwIfRefused();
+  #canAccept(): boolean {
+    this.#proposals.throwIfRefused();
     return this.#isInWindow();
   }
 
   #enqueue(value: Uint8Array): number {
-    if (this.#open.length === 0) this.#heardAt = this.#progressAt = realClock.now();
-    const sequence = this.#open.add(value);
+    if (this.#proposals.length === 0) this.#receivedAt = this.#progressAt = realClock.now();
+    const sequence = this.#proposals.add(value);
     this.#schedule();
     return sequence;
   }
@@ -329,7 +331,7 @@ export class ProposeStream {
     const progress = this.#setup.onProgress !== undefined;
     while (this.#state.kind === 'up' && !this.#full && this.#resendFrom === undefined) {
       // An expired session accepts nothing new. Proposals that were sent earlier may still be answered there.
-      const proposals = this.#open.take(this.#expired.size > 0 ? 0 : this.#open.floor + this.#window + 1);
+      const proposals = this.#proposals.take(this.#expired.size > 0 ? 0 : this.#proposals.floor + this.#window + 1);
       if (proposals === undefined) return;
       this.#full = !this.#state.stream.write({
         hello: undefined,
@@ -364,7 +366,7 @@ export class ProposeStream {
       if (current()) this.#onBroken(error);
     });
     this.#full = false;
-    this.#heardAt = realClock.now();
+    this.#receivedAt = realClock.now();
     stream.write({ hello: this.#hello(), proposals: [] });
     return { kind: 'opening', connection, stream };
   }
@@ -376,11 +378,11 @@ export class ProposeStream {
   }
 
   #onMessage(connection: Connection, stream: Wire, message: ProposeStreamResponse): void {
-    this.#heardAt = realClock.now();
+    this.#receivedAt = realClock.now();
     if (message.welcome !== undefined) this.#onWelcome(connection, stream, message.welcome);
     for (const each of message.progress) {
-      const told = readTold(each);
-      if (told !== undefined) this.#setup.onProgress?.(each.sequence, told);
+      const known = readKnownProgress(each);
+      if (known !== undefined) this.#setup.onProgress?.(each.sequence, known);
     }
     for (const chosen of message.chosen) this.#onChosen(chosen);
     for (const refused of message.refused) this.#onRefused(refused);
@@ -395,7 +397,7 @@ export class ProposeStream {
 
   #onWelcome(connection: Connection, stream: Wire, welcome: ProposeStreamWelcome): void {
     this.#session = welcome.session;
-    this.#window = windowOf(welcome);
+    this.#window = clampWindow(welcome);
     this.#backoff.reset();
     this.#failures.reset();
     this.#lastFailure = '';
@@ -410,17 +412,18 @@ export class ProposeStream {
     this.#state = { kind: 'up', connection, stream };
     // Everything that was sent on an earlier stream and has no answer is sent again, marked as a retry (R12).
     this.#resendFrom = undefined;
-    this.#open.resendFrom(0, this.#expired);
+    this.#proposals.resendFrom(0, this.#expired);
   }
 
   /** Opens another session once nothing is left in the expired one. Sequence numbers continue. */
   #renewSession(): void {
-    if (this.#expired.size === 0 || this.#state.kind !== 'up' || this.#open.inFlight(this.#expired).length > 0) return;
+    if (this.#expired.size === 0 || this.#state.kind !== 'up' || this.#proposals.inFlight(this.#expired).length > 0)
+      return;
     this.#expired.clear();
     this.#client = newClient();
     this.#session = undefined;
-    this.#isSecond = true;
-    this.#open.unsend();
+    this.#isRenewedSession = true;
+    this.#proposals.unsend();
     this.#reopen(this.#state.stream);
   }
 
@@ -434,12 +437,12 @@ export class ProposeStream {
 
   #onChosen({ firstSequence, count, firstSlot, ballot: wire, leader }: ProposalsChosen): void {
     const ballot = wire === undefined ? undefined : readBallot(wire, 'ballot');
-    this.#isSecond = false;
+    this.#isRenewedSession = false;
     this.#backoff.reset();
     this.#lastFailure = '';
     this.#isLedElsewhere ||= this.#leader !== undefined && leader !== undefined && leader !== this.#leader;
     this.#leader = leader;
-    this.#open.eachRun(firstSequence, count, (from, length) => {
+    this.#proposals.eachRun(firstSequence, count, (from, length) => {
       const slot = firstSlot + from - firstSequence;
       this.#settle({ kind: 'chosen', firstSequence: from, count: length, firstSlot: slot, ballot, leader });
     });
@@ -454,14 +457,14 @@ export class ProposeStream {
       leader: leader === '' ? undefined : leader,
     }).because(reasonOf(refused.reason));
     // Only proposals that did not take effect in this session may be sent in another one.
-    if (SESSION_OVER.has(error.code) && error.outcome === 'none' && !this.#isSecond) {
-      this.#open.eachRun(firstSequence, count, (from, length) => {
+    if (SESSION_OVER.has(error.code) && error.outcome === 'none' && !this.#isRenewedSession) {
+      this.#proposals.eachRun(firstSequence, count, (from, length) => {
         for (let at = 0; at < length; at++) this.#expired.add(from + at);
       });
       return;
     }
     if (!isTransient(error)) {
-      this.#open.eachRun(firstSequence, count, (from, length) => {
+      this.#proposals.eachRun(firstSequence, count, (from, length) => {
         this.#settle({ kind: 'refused', firstSequence: from, count: length, error });
       });
       return;
@@ -479,7 +482,7 @@ export class ProposeStream {
   #resendLater(first: number): void {
     if (this.#resendFrom === undefined)
       realClock.after(this.#backoff.next(), () => {
-        if (this.#resendFrom !== undefined) this.#open.resendFrom(this.#resendFrom, this.#expired);
+        if (this.#resendFrom !== undefined) this.#proposals.resendFrom(this.#resendFrom, this.#expired);
         this.#resendFrom = undefined;
         this.#schedule();
       });
@@ -488,15 +491,15 @@ export class ProposeStream {
 
   /** Answers proposals that have no answer yet. */
   #settle(answer: StreamAnswer): void {
-    this.#progressAt = this.#heardAt;
+    this.#progressAt = this.#receivedAt;
     this.#silences = 0;
-    this.#open.settle(answer, this.#setup.log, (sequence) => this.idOf(sequence));
+    this.#proposals.settle(answer, this.#setup.log, (sequence) => this.idOf(sequence));
     this.#setup.onAnswer?.(answer);
   }
 
   #wake(): void {
     this.#writers.wakeAll();
-    if (this.#open.length === 0) this.#idle.wakeAll();
+    if (this.#proposals.length === 0) this.#idle.wakeAll();
   }
 
   #onBroken(error: ClientError): void {
@@ -505,7 +508,7 @@ export class ProposeStream {
     const { routes, log, failFast } = this.#setup;
     this.#failures.add(error, this.#state);
     if (isOtherCluster(error)) routes.metOtherCluster(this.#state.connection);
-    this.#lastFailure = (this.#failures.saidByAll(isForeign) ?? error).message;
+    this.#lastFailure = (this.#failures.reportedByAll(isForeign) ?? error).message;
     const isNobodyThere = failFast && !this.#wasUp && this.#failures.isNobodyThere;
     if (!this.#failures.mayPass(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);
@@ -518,15 +521,16 @@ export class ProposeStream {
   }
 
   /** A stream without answers, or without a proposer, is eventually abandoned. */
-  #look(): void {
-    if (this.#open.length === 0 && this.#session !== undefined) return;
+  #checkSilence(): void {
+    if (this.#proposals.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
     const timeoutMs = this.#setup.timeoutMs ?? 30_000;
-    if (now - this.#progressAt > timeoutMs) this.#end(this.#late(timeoutMs, 'none', 'no proposal was answered'));
+    if (now - this.#progressAt > timeoutMs)
+      this.#end(this.#timeoutError(timeoutMs, 'none', 'no proposal was answered'));
     else if (this.#state.kind === 'up' || this.#state.kind === 'opening') {
       const { connection } = this.#state;
       const { address } = connection;
-      const silentMs = now - this.#heardAt;
+      const silentMs = now - this.#receivedAt;
       const attemptMs = doubled(this.#setup.attemptMs, this.#silences);
       if (silentMs > attemptMs) {
         this.#silences++;
@@ -534,19 +538,19 @@ export class ProposeStream {
         this.#onBroken(new ClientError('DEADLINE_EXCEEDED', text, 'unknown', { address, silent: true }));
       } else if (this.#state.kind === 'opening' && silentMs > CONNECT_MS && !connection.isUp)
         this.#onBroken(notReached(connection, CONNECT_MS));
-      else if (silentMs > ASK_AFTER_MS) this.#lookElsewhere(this.#state);
+      else if (silentMs > ASK_AFTER_MS) this.#searchLeader(this.#state);
     }
   }
 
   /** Moves the stream as soon as another proposer leads its log. */
-  #lookElsewhere(state: State & { kind: 'opening' | 'up' }): void {
-    const heardAt = this.#heardAt;
+  #searchLeader(state: State & { kind: 'opening' | 'up' }): void {
+    const receivedAt = this.#receivedAt;
     void this.#setup.leaderSearch.watch(state, {
       connection: state.connection,
       log: this.#setup.log,
       client: this.#client.key,
       leader: this.#leader,
-      isSilent: () => this.#state === state && this.#heardAt === heardAt,
+      isSilent: () => this.#state === state && this.#receivedAt === receivedAt,
       onMoved: () => {
         this.#reopen(state.stream);
       },
@@ -561,14 +565,14 @@ export class ProposeStream {
     // Later calls get this error, and their values are never sent.
     this.#state = { kind: 'closed', error: error.withOutcome('none') };
     if (state.kind === 'waiting') state.cancel();
-    else if (this.#open.length === 0) state.stream.end();
+    else if (this.#proposals.length === 0) state.stream.end();
     else state.stream.cancel();
     for (const [first, end, outcome] of [
-      [this.#open.floor + 1, this.#open.sent + 1, 'unknown'],
-      [this.#open.sent + 1, this.#open.next, 'none'],
+      [this.#proposals.floor + 1, this.#proposals.sent + 1, 'unknown'],
+      [this.#proposals.sent + 1, this.#proposals.next, 'none'],
     ] as const) {
       const refusal = error.withOutcome(outcome);
-      this.#open.eachRun(first, end - first, (from, count) => {
+      this.#proposals.eachRun(first, end - first, (from, count) => {
         this.#settle({ kind: 'refused', firstSequence: from, count, error: refusal });
       });
     }

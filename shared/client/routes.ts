@@ -18,20 +18,20 @@ const HINTS_MAX = 1_000;
 /** Time limit for a connection, which takes two round trips, before another member is tried. Milliseconds. */
 export const CONNECT_MS = 2 * DEFAULT_TIMING.roundMs;
 /** For this long after it failed to answer, a member is not treated as a leader, whoever names it. Milliseconds. */
-const DOUBT_MS = 2 * DEFAULT_TIMING.callMs;
+const SUSPECT_MS = 2 * DEFAULT_TIMING.callMs;
 /**
  * A proposer, or this process, may be busy for seconds, and all calls on a connection that is given up send their
  * values again. Calls need no ping to fail over: each attempt has a time limit. A dead proposer's connection still ends
  * before the doubt about it does.
  */
-const TO_PROPOSERS: ChannelTuning = { silenceMsMax: DOUBT_MS - 2_000 };
+const TO_PROPOSERS: ChannelTuning = { silenceMsMax: SUSPECT_MS - 2_000 };
 
 interface Route {
   readonly link: Link;
   /** The one that `link` has in use. */
   readonly connection: Connection;
   /** When it last failed to answer; undefined once it has answered again. */
-  doubtedAt: number | undefined;
+  suspectedAt: number | undefined;
   lookedUpAt: number;
 }
 
@@ -46,18 +46,18 @@ interface Hint {
  * What an answer says of the leader of its log. The address is empty if the member that answers leads, or knows no
  * leader.
  */
-interface Named {
+interface LeaderInfo {
   readonly leader?: number | undefined;
   readonly leaderAddress: string;
 }
 
 /** What connections to members need. */
-export type Towards = Pick<ConnectOptions, 'interceptors' | 'metadata' | 'secured'>;
+export type MemberConnectOptions = Pick<ConnectOptions, 'interceptors' | 'metadata' | 'secured'>;
 
 export class Routes {
   readonly #role: string;
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #towards: Towards;
+  readonly #connectOptions: MemberConnectOptions;
   #routes: readonly Route[] = [];
   /** Replaced, but open for their calls: a command that is cut off would end with outcome unknown. */
   #retired: readonly Link[] = [];
@@ -72,11 +72,11 @@ export class Routes {
     addresses: readonly string[],
     start: number,
     clock: Pick<Clock, 'now'> = realClock,
-    towards: Towards = {},
+    connectOptions: MemberConnectOptions = {},
   ) {
     this.#role = role;
     this.#clock = clock;
-    this.#towards = towards;
+    this.#connectOptions = connectOptions;
     // Every subscription listens to it.
     setMaxListeners(0, this.closed);
     this.set(addresses);
@@ -89,7 +89,7 @@ export class Routes {
       if ((parseHostPort(address)?.port ?? 0) === 0)
         throw new SynodError('INVALID_ARGUMENT', `${JSON.stringify(address)} is not HOST:PORT of a ${this.#role}`);
     const before = this.#routes;
-    this.#routes = addresses.map((address) => this.#named(address) ?? this.#open(address));
+    this.#routes = addresses.map((address) => this.#findRoute(address) ?? this.#open(address));
     for (const route of before) if (!this.#routes.includes(route)) route.link.close();
     this.#hints.clear();
     this.#current = Math.min(this.#current, Math.max(0, addresses.length - 1));
@@ -98,13 +98,13 @@ export class Routes {
   #open(address: string): Route {
     const fromStatus = errorReader(address, this.#role);
     const tuning = this.#role === 'learner' ? FOR_VALUES : TO_PROPOSERS;
-    const link = new Link(() => connect(address, { ...tuning, ...this.#towards, fromStatus }), this.#clock);
+    const link = new Link(() => connect(address, { ...tuning, ...this.#connectOptions, fromStatus }), this.#clock);
     return {
       link,
       get connection() {
         return link.connection;
       },
-      doubtedAt: undefined,
+      suspectedAt: undefined,
       lookedUpAt: this.#clock.now(),
     };
   }
@@ -156,15 +156,15 @@ export class Routes {
   answered(connection: Connection): void {
     this.#hasAnswered = true;
     const route = this.#routes.find((each) => each.connection === connection);
-    if (route !== undefined) route.doubtedAt = undefined;
+    if (route !== undefined) route.suspectedAt = undefined;
   }
 
   /**
    * The member answered for a log, and named the leader's address if it is a different one. That address may not be one
    * of ours.
    */
-  leads(log: string, connection: Connection, { leader, leaderAddress }: Named): void {
-    const route = this.#named(leaderAddress) ?? this.#routes.find((each) => each.connection === connection);
+  leads(log: string, connection: Connection, { leader, leaderAddress }: LeaderInfo): void {
+    const route = this.#findRoute(leaderAddress) ?? this.#routes.find((each) => each.connection === connection);
     if (route !== undefined) this.#hint(log, route, leaderAddress === '' ? leader : undefined);
   }
 
@@ -192,9 +192,9 @@ export class Routes {
     const at = this.#routes.findIndex((each) => each.connection === connection);
     const route = this.#routes[at];
     if (route !== undefined && (error.silent || isOtherRole(error) || isForeign(error) || !connection.isUp))
-      route.doubtedAt = this.#clock.now();
+      route.suspectedAt = this.#clock.now();
     this.#hints.delete(log);
-    const leader = this.#named(error.leader);
+    const leader = this.#findRoute(error.leader);
     if (leader !== undefined && leader !== route) this.#hint(log, leader);
     if (at === this.#current) this.#current = this.#after(at);
     if (route !== undefined && (this.mayBeBalanced(error) || this.#mayBeGone(route, error))) this.#reconnect(route);
@@ -249,7 +249,7 @@ export class Routes {
     for (const link of this.#retired) link.close();
   }
 
-  #named(address: string | undefined): Route | undefined {
+  #findRoute(address: string | undefined): Route | undefined {
     return this.#routes.find(({ connection }) => connection.address === address);
   }
 
@@ -264,9 +264,9 @@ export class Routes {
    * again, because its host may be new.
    */
   #isUsable(route: Route | undefined): boolean {
-    if (route?.doubtedAt === undefined) return route !== undefined;
+    if (route?.suspectedAt === undefined) return route !== undefined;
     const now = this.#clock.now();
-    if (route.connection.isUp) return now - route.doubtedAt >= DOUBT_MS;
+    if (route.connection.isUp) return now - route.suspectedAt >= SUSPECT_MS;
     if (now - route.lookedUpAt >= DEFAULT_TIMING.callMs / 2) {
       route.lookedUpAt = now;
       route.connection.renewIfStuck();

@@ -81,7 +81,7 @@ export class Session {
       waiters.wakeAll(error);
     };
     open().then((opened) => {
-      this.#opened = { session: opened.session, window: windowOf(opened) };
+      this.#opened = { session: opened.session, window: clampWindow(opened) };
       end();
     }, end);
     return waiters;
@@ -119,6 +119,6 @@ export class Session {
 }
 
 /** The window that a proposer names, within what can work. With 0, nothing would ever be sent. */
-export function windowOf({ window }: { readonly window: number }): number {
+export function clampWindow({ window }: { readonly window: number }): number {
   return Math.max(1, Math.min(window, LIMITS.sessionWindow));
 }

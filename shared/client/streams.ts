@@ -22,7 +22,7 @@ export function linkedTo(...causes: readonly (AbortSignal | undefined)[]): Abort
 }
 
 /** Why a call ends whose signal was aborted. The signal of a lease, or of a closed client, has a cause to tell. */
-export function givenUp({ reason }: AbortSignal, outcome: Outcome): ClientError {
+export function cancellationError({ reason }: AbortSignal, outcome: Outcome): ClientError {
   return reason instanceof ClientError ? reason.withOutcome(outcome) : abortedError(outcome);
 }
 
@@ -30,7 +30,7 @@ export function givenUp({ reason }: AbortSignal, outcome: Outcome): ClientError 
  * The items of a generator, which begins with the first `next` and must end, or throw, once the signal that it gets is
  * aborted. Any of `causes` ends it.
  */
-export function streamOf<T>(
+export function createStream<T>(
   causes: readonly (AbortSignal | undefined)[],
   items: (signal: AbortSignal) => AsyncIterable<T>,
 ): Stream<T> {

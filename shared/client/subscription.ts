@@ -101,7 +101,7 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin
       // there.
       if (!isOver || last.reason === 'log-stopped' || isOtherCluster(last)) routes.failed('', connection, last);
-      if (isOver) throw isOtherCluster(last) && next > 0 ? withSlots(last, next) : last;
+      if (isOver) throw isOtherCluster(last) && next > 0 ? withRestoreAdvice(last, next) : last;
       pauses.failed(last);
     } finally {
       stream?.cancel();
@@ -117,7 +117,7 @@ export class Pauses {
   readonly #backoff: Backoff;
   #openedAt = Infinity;
   /** When to tell the reader; undefined while it is served, Infinity once it knows. */
-  #tellAt: number | undefined;
+  #notifyAt: number | undefined;
 
   constructor(
     onWaiting: SubscribeOptions['onWaiting'],
@@ -135,15 +135,15 @@ export class Pauses {
 
   reset(): void {
     this.#backoff.reset();
-    this.#tellAt = undefined;
+    this.#notifyAt = undefined;
   }
 
   failed(error: ClientError): void {
     this.#endAttempt();
     const now = this.#clock.now();
-    this.#tellAt ??= now + SERVED_MS;
-    if (now < this.#tellAt) return;
-    this.#tellAt = Infinity;
+    this.#notifyAt ??= now + SERVED_MS;
+    if (now < this.#notifyAt) return;
+    this.#notifyAt = Infinity;
     this.#onWaiting?.(error);
   }
 
@@ -160,7 +160,7 @@ export class Pauses {
 }
 
 /** The refusal of another cluster, with what it means for a reader. */
-function withSlots(error: ClientError, next: number): ClientError {
+function withRestoreAdvice(error: ClientError, next: number): ClientError {
   const advice = `Slots below ${next} may hold other values at ${error.address}: after a restore, subscribe at the latest from the end of the log that it printed`;
   return error.with({ message: `${error.message}. ${advice}`, outcome: 'none' });
 }

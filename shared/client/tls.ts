@@ -49,7 +49,9 @@ function open(files: TlsFiles): Secure {
       const made =
         known.get(key) ??
         new RenewedCredentials(
-          certificates.secure((shown) => faultOf(shown, { host, role }, certificates.own?.x509.subjectAltName)),
+          certificates.secure((shown) =>
+            checkCertificate(shown, { host, role }, certificates.own?.x509.subjectAltName),
+          ),
         );
       known.set(key, made);
       return made;
@@ -62,7 +64,7 @@ function open(files: TlsFiles): Secure {
  * name or the address of the host that was called. A member with such an id does not pass for another role than the one
  * called, even on the same host.
  */
-export function faultOf(
+export function checkCertificate(
   shown: PeerCertificate,
   called: { readonly host: string; readonly role: MemberRole | undefined },
   own = '',

@@ -69,7 +69,7 @@ export class TraceMerger {
       if (head === undefined || now - head.cameAt < this.#settleMs) return;
       next.shift();
       this.#length--;
-      this.#given(head);
+      this.#recordSending(head);
       yield head.event;
     }
   }
@@ -82,7 +82,7 @@ export class TraceMerger {
     return one !== undefined && all !== undefined ? later(one, all) : (one ?? all);
   }
 
-  #given({ event, sends }: Waiting): void {
+  #recordSending({ event, sends }: Waiting): void {
     if (sends === undefined) return;
     const left = (this.#pending.get(sends) ?? 1) - 1;
     if (left === 0) this.#pending.delete(sends);

@@ -245,7 +245,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
     const firsts = addresses.map(
       (address) =>
         new Promise<TraceMember>((resolve, reject) => {
-          void this.#keep(address, resolve, reject);
+          void this.#follow(address, resolve, reject);
         }),
     );
     this.ready = Promise.allSettled(firsts).then((all) => {
@@ -297,14 +297,14 @@ export class MergedTrace implements AsyncIterable<Traced> {
   };
 
   /** Follows one address for the duration of the trace. A permanent refusal is reported once and ends it. */
-  async #keep(
+  async #follow(
     address: string,
     onFirst: (member: TraceMember) => void,
     onFailed: (error: unknown) => void,
   ): Promise<void> {
     const { signal } = this.#stop;
     const backoff = new Backoff(DEFAULT_TIMING.heartbeatMs, DEFAULT_TIMING.backoffMsMax, realRandom);
-    let told = '';
+    let reportedWhy = '';
     while (!this.#isOver()) {
       const follower = new TraceFollower(address, { ...this.#options, signal });
       this.#dropped.set(address, () => follower.dropped);
@@ -314,7 +314,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
         member = await follower.ready;
         onFirst(member);
         backoff.reset();
-        told = '';
+        reportedWhy = '';
         this.#options.onChange?.({ address, member, change: 'followed', why: '' });
         let last: Position | undefined;
         for await (const event of follower) {
@@ -335,8 +335,8 @@ export class MergedTrace implements AsyncIterable<Traced> {
       if (this.#isOver()) break;
       this.#droppedBefore += follower.dropped;
       this.#dropped.delete(address);
-      if (told !== why) this.#options.onChange?.({ address, member, change: 'lost', why });
-      told = why;
+      if (reportedWhy !== why) this.#options.onChange?.({ address, member, change: 'lost', why });
+      reportedWhy = why;
       await sleep(realClock, backoff.next(), signal);
     }
     onFailed(new ClientError('CANCELLED', 'the trace was ended', 'none', { address }));

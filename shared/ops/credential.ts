@@ -26,13 +26,13 @@ const source = (address: string): string | undefined => secrets.get(address);
 
 /** For a cluster that another user runs, or that `synodctl init` has made. Throws UsageError. */
 export function findSecret({ secret, data }: SecretOptions, env: Surroundings['env']): string | undefined {
-  const given = secret ?? (data === undefined ? env['SYNOD_SECRET'] : secretIn(data));
+  const given = secret ?? (data === undefined ? env['SYNOD_SECRET'] : readSecretFile(data));
   if (given === undefined || given === '') return undefined;
   if (/^[!-~]+$/.test(given)) return given;
   throw new UsageError('the secret has a space, or a character that is not ASCII');
 }
 
-function secretIn(data: string): string {
+function readSecretFile(data: string): string {
   try {
     return readFileSync(join(data, 'secret'), 'utf8').trim();
   } catch (error) {

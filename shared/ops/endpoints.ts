@@ -107,8 +107,8 @@ export function guessedAmong(places: readonly Place[]): string[] {
  */
 export async function findEndpoints(flags: LocationFlags, io: Surroundings, patienceMs = 0): Promise<Endpoints> {
   const { members } = locate(flags, io.env);
-  if (members.kind === 'portBase') return local(parsePortBase(members), io);
-  return named(members.value, members.name, io, patienceMs);
+  if (members.kind === 'portBase') return probeLocal(parsePortBase(members), io);
+  return findNamed(members.value, members.name, io, patienceMs);
 }
 
 /** `proposer=host:7201,learner=host:7301,acceptor=host:7101`; several of a role in the order of their ids. */
@@ -129,7 +129,7 @@ export function parseEndpoints(given: string, name: string): Endpoints {
 }
 
 /** The same, where some roles are found by DNS: `learner=dns:synod-learner:7301`. DNS is asked now, once. */
-async function named(
+async function findNamed(
   given: string,
   name: string,
   io: Pick<Surroundings, 'env' | 'lookup'>,
@@ -143,7 +143,7 @@ async function named(
     else services.push({ role, name: service });
   }
   if (services.length === 0) return parseEndpoints(given, name);
-  const lookup = io.lookup ?? new DnsLookup({ server: serverOf(io.env), patienceMs });
+  const lookup = io.lookup ?? new DnsLookup({ server: parseDnsServer(io.env), patienceMs });
   const places = fixed.length === 0 ? [] : [...parseEndpoints(fixed.join(','), name).places];
   const twice = services.find(
     ({ role }, at) =>
@@ -155,7 +155,7 @@ async function named(
   await Promise.all(
     services.map(async ({ role, name: service }) => {
       try {
-        places.push(...(await membersOf(role, service, lookup)));
+        places.push(...(await lookUpMembers(role, service, lookup)));
       } catch (error) {
         // The other roles may be there, and are all that some commands need.
         if (!(error instanceof ClientError)) throw error;
@@ -166,7 +166,7 @@ async function named(
   return new Endpoints(places, name, notFound);
 }
 
-async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup): Promise<Place[]> {
+async function lookUpMembers(role: RoleName, service: DnsName, lookup: MemberLookup): Promise<Place[]> {
   try {
     const found = await lookup.find(service);
     const places = found.flatMap(({ target, addresses: [address] }) => {
@@ -193,7 +193,7 @@ function nameWithin({ host }: DnsName, target: string): string {
   return target.startsWith(`${short}.`) ? short : target;
 }
 
-function serverOf(env: Surroundings['env']): HostPort | undefined {
+function parseDnsServer(env: Surroundings['env']): HostPort | undefined {
   const given = env['SYNOD_DISCOVERY_SERVER'];
   if (given === undefined || given === '') return undefined;
   const server = parseIpPort(given);
@@ -208,7 +208,7 @@ const GAP_MAX = 3;
 const FEWEST: Readonly<Record<RoleName, number>> = { acceptor: ACCEPTORS_MIN, proposer: 1, learner: 1 };
 
 /** A local cluster: whoever listens, and whoever should. */
-async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<Endpoints> {
+async function probeLocal(base: number, io: Pick<Surroundings, 'listens'>): Promise<Endpoints> {
   const looked = await Promise.all(
     ROLES.flatMap((role) =>
       Array.from({ length: LOOKED_AT }, async (_, at) => {

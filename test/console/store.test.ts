@@ -7,7 +7,7 @@ import { startTestCluster } from '../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../services/local/embedded/testing.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
-import { storeOf } from '../../shared/client/store/store.ts';
+import { createStore } from '../../shared/client/store/store.ts';
 import { LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { barriersOf, englishIn, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
 import { turnLoginOn } from './users.ts';
@@ -25,7 +25,7 @@ beforeAll(async () => {
   cluster = await patiently(() => startTestCluster({ proposers: 1, learners: 1 }));
   const user = { name: 'root', password: 'pw' };
   root = new StoreClient({ addresses: cluster.stores, tls: undefined, user, timeoutMs: HANGS_MS });
-  store = storeOf(root);
+  store = createStore(root);
   served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
 });
 

@@ -13,7 +13,7 @@ import type { Io } from '../../services/cli/io.ts';
 import { runCommand } from '../../services/cli/store/command.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
-import { lockOf } from '../../shared/client/store/holding.ts';
+import { takeLock } from '../../shared/client/store/coordination.ts';
 import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
@@ -298,11 +298,11 @@ describe('what is held', () => {
       kv('watch', 'l/', '--prefix', '--rev', '2', '--limit', String(count));
     const file = join(folder, 'token');
     try {
-      const first = await lockOf(client, 'l', { ttlMs: 600_000 });
+      const first = await takeLock(client, 'l', { ttlMs: 600_000 });
       const command = kv('lock', 'l', '--ttl', '600', '--', 'sh', '-c', 'echo "$SYNOD_LOCK_TOKEN" > "$0"', file);
       await queued(2);
       // This one joins the queue before the command's turn comes, so its token is below the command's ETCD_LOCK_REV.
-      const last = lockOf(client, 'l', { ttlMs: 600_000 });
+      const last = takeLock(client, 'l', { ttlMs: 600_000 });
       await queued(3);
       await first.release();
       expect(await command).toMatchObject({ code: 0 });

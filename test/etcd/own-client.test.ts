@@ -16,7 +16,7 @@ import { StoredConsumer } from '../../shared/client/store/consumer.ts';
 import { logSource } from '../../shared/client/store/sources.ts';
 import type { Learners } from '../../shared/client/store/sources.ts';
 import { WATCHES_MAX } from '../../shared/client/store/watching.ts';
-import { streamOf } from '../../shared/client/streams.ts';
+import { createStream } from '../../shared/client/streams.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
 import {
@@ -340,10 +340,10 @@ test('an answer on the spare connection does not vouch for the new one', async (
   const late = new ClientError('DEADLINE_EXCEEDED', 'late', 'none', { address: old.address, silent: true });
   await expect(raw.using(() => Promise.reject(late))).rejects.toThrow('late');
   const answer = { header: store.served.header() };
-  raw.heard(old, answer);
+  raw.checkStore(old, answer);
   store.served.identity = { ...store.served.identity, cluster: 17n };
   await expect(raw.connection()).rejects.toThrow('another store answers');
-  raw.heard(old, answer);
+  raw.checkStore(old, answer);
   await expect(raw.connection()).rejects.toThrow('another store answers');
 });
 
@@ -498,7 +498,7 @@ describe('a consumer', () => {
     const at = (slot: number): Entry => ({ slot, client, session: 0, sequence: slot, effect: 'applied' }) as Entry;
     const logs: Omit<Learners, 'askWithSlot'> = {
       subscribe: (_, { from = 0, signal }) =>
-        streamOf([signal], async function* () {
+        createStream([signal], async function* () {
           for (let slot = from; ; slot++) yield await Promise.resolve(at(slot));
         }),
       read: async (_, { from = 0, to, ...options }) => {

@@ -15,7 +15,7 @@ import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { connect as connectClient } from '../../shared/client/index.ts';
-import { faultOf } from '../../shared/client/tls.ts';
+import { checkCertificate } from '../../shared/client/tls.ts';
 import { Channel } from '../../shared/rpc/link/channel.ts';
 import { Certificates } from '../../shared/rpc/tls/certificates.ts';
 import { serve } from '../../shared/rpc/serve.ts';
@@ -366,7 +366,7 @@ test.each([
   ['spiffe://prod/client/shop', false],
 ])('a client with the id %s checks the host of what looks like a member: %s', (own, isChecked) => {
   const shown = { subject: {}, subjectaltname: 'DNS:ml.example, URI:spiffe://prod/learner' } as PeerCertificate;
-  expect(faultOf(shown, { host: 'learner-1', role: 'learner' }, `URI:${own}`) !== undefined).toBe(isChecked);
+  expect(checkCertificate(shown, { host: 'learner-1', role: 'learner' }, `URI:${own}`) !== undefined).toBe(isChecked);
 });
 
 describe('a member that calls acceptor 1', () => {

@@ -1,7 +1,7 @@
 /** `synodctl kv changes` and `kv top`: who has written to a store lately, and what fills it. */
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
+import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
 import { keyToBytes, keyToText } from '../../../shared/kv/bounds.ts';
 import { countKeys, visitRevisionsSince } from '../../../shared/ops/store/changes.ts';
 import type { Revision } from '../../../shared/ops/store/changes.ts';
@@ -52,7 +52,7 @@ export async function showUsage(options: ChangesOptions, { io, json, place }: St
   const usageOf = (key: string): Usage =>
     prefixes.getOrInsertComputed(groupOf(key, prefix), () => ({ keys: 0, bytes: 0, writes: 0 }));
   await withStore(place, async (client) => {
-    for await (const { kvs } of pagesOf(client, spanOf(keyToBytes(prefix), true))) {
+    for await (const { kvs } of readPages(client, spanOf(keyToBytes(prefix), true))) {
       io.signal.throwIfAborted();
       for (const { key, value } of kvs) {
         const usage = usageOf(keyToText(key));

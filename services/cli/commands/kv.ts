@@ -19,7 +19,7 @@ import { EXIT } from '../exit.ts';
 import { changeBy } from '../one-change.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
-import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
+import { readPages, spanOf } from '../../../shared/client/store/keys.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
 import { readLease } from '../../../shared/ops/values.ts';
@@ -65,7 +65,7 @@ export async function getKeys(given: string, options: KeysOptions, context: Stor
   const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
   let found = 0;
   await withStore(context.place, async (client) => {
-    for await (const { kvs } of pagesOf(client, span, { revision, limit, keysOnly, local })) {
+    for await (const { kvs } of readPages(client, span, { revision, limit, keysOnly, local })) {
       found += kvs.length;
       for (const kv of kvs)
         if (json) io.out(JSON.stringify(keysOnly ? jsonKey(kv.key) : jsonKeyValue(kv, form)));

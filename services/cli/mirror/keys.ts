@@ -1,6 +1,6 @@
 /** Keeps the keys that are staged in an install up to date with a running source store. */
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
+import { ALL_KEYS, nameOf, readPages } from '../../../shared/client/store/keys.ts';
 import { Event_EventType, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -46,7 +46,7 @@ export class MirroredKeys {
     };
     const how = { effect: 'none', attemptMs: this.#source.timeoutMs, signal: this.#context.io.signal } as const;
     const readPage = (request: RangeRequest): Promise<RangeResponse> => this.#source.ask(KVService.range, request, how);
-    for await (const { kvs } of pagesOf(this.#source, ALL_KEYS, { revision: this.revision, onTooLarge, readPage })) {
+    for await (const { kvs } of readPages(this.#source, ALL_KEYS, { revision: this.revision, onTooLarge, readPage })) {
       for (const kv of kvs) {
         await this.#stage(Event_EventType.PUT, kv);
         counts.keys++;

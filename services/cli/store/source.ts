@@ -13,7 +13,7 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { AuthStatusResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { ALL_KEYS, pagesOf } from '../../../shared/client/store/keys.ts';
+import { ALL_KEYS, readPages } from '../../../shared/client/store/keys.ts';
 
 /** Maximum number of concurrent LeaseTimeToLive requests. */
 export const LEASES_AT_ONCE = 50;
@@ -97,7 +97,7 @@ export async function* fetchRecords(
   for (const id of ids) seenLeases.add(idKey(id));
   yield* fetchLeases(client, ids);
   yield* fetchRolesAndUsers(client);
-  for await (const { kvs } of pagesOf(client, ALL_KEYS, { revision, onTooLarge }))
+  for await (const { kvs } of readPages(client, ALL_KEYS, { revision, onTooLarge }))
     for (const value of kvs) {
       // The key's lease may have been granted after the leases were listed. If so, yield the lease before the key.
       if (value.lease !== 0n && !seenLeases.has(idKey(value.lease))) {

@@ -1,7 +1,7 @@
 /** Reads past keys and revisions from the history of a running store, for `kv undo`. */
 import { hasReason, SynodError } from '../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { pagesOf } from '../../../shared/client/store/keys.ts';
+import { readPages } from '../../../shared/client/store/keys.ts';
 import type { Span } from '../../../shared/client/store/keys.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
 import { keyToText } from '../../../shared/kv/bounds.ts';
@@ -16,7 +16,7 @@ export async function* keysAt(
   signal: AbortSignal,
 ): AsyncGenerator<KeyValue, void, undefined> {
   try {
-    for await (const { kvs } of pagesOf(client, span, { revision })) {
+    for await (const { kvs } of readPages(client, span, { revision })) {
       signal.throwIfAborted();
       yield* kvs;
     }

@@ -11,28 +11,28 @@ const BYTES_MAX = 1024 * 1024;
 const PAGE_EVENTS = 1_000;
 
 /** The events from `first` up to `next` are kept. */
-interface Kept {
+interface Retained {
   readonly first: number;
   readonly next: number;
 }
 
-export interface EventPage<Event = unknown> extends Kept {
+export interface EventPage<Event = unknown> extends Retained {
   readonly events: readonly Emitted<Event>[];
 }
 
-const KEPT_KEY = encodeText(EVENTS);
+const RETAINED_KEY = encodeText(EVENTS);
 
 function eventKey(number: number): Uint8Array {
   return encodeText(`${EVENTS}/${String(number).padStart(16, '0')}`);
 }
 
-function readKept(rows: ReadableRows): Kept {
-  const row = rows.get(KEPT_KEY);
-  return row === undefined ? { first: 0, next: 0 } : (decodeJson(row) as Kept);
+function readRetained(rows: ReadableRows): Retained {
+  const row = rows.get(RETAINED_KEY);
+  return row === undefined ? { first: 0, next: 0 } : (decodeJson(row) as Retained);
 }
 
 export function appendEvent(rows: WritableRows, event: unknown, time: number, keep: number): void {
-  const { first, next } = readKept(rows);
+  const { first, next } = readRetained(rows);
   requireJson(event, 'an event');
   const row = encodeJson({ number: next, time, event });
   if (row.length > BYTES_MAX) throw new BadValue(`an event has ${row.length} bytes; the limit is ${BYTES_MAX}`);
@@ -40,13 +40,13 @@ export function appendEvent(rows: WritableRows, event: unknown, time: number, ke
   // After `keep` was lowered, the surplus goes little by little, so that no command takes long.
   const kept = Math.max(first, Math.min(first + 2, next + 1 - keep));
   for (let number = first; number < kept; number++) rows.delete(eventKey(number));
-  rows.set(KEPT_KEY, encodeJson({ first: kept, next: next + 1 } satisfies Kept));
+  rows.set(RETAINED_KEY, encodeJson({ first: kept, next: next + 1 } satisfies Retained));
 }
 
 /** The page has no events if `from` is not kept. */
 export function readEvents(rows: ReadableRows, from: unknown): EventPage {
   if (!Number.isSafeInteger(from)) throw new BadValue(`${EVENTS} takes the number of the first event`);
-  const kept = readKept(rows);
+  const kept = readRetained(rows);
   const events: Emitted<unknown>[] = [];
   if ((from as number) < kept.first) return { ...kept, events };
   let bytes = 0;

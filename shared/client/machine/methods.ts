@@ -18,7 +18,10 @@ export function definitionOf(machine: Machine<unknown>): AnyDefinition {
   return definition;
 }
 
-export function methodsOf<Definition>(machine: Machine<Definition>, calls: MachineCalls): MachineClient<Definition> {
+export function createMethods<Definition>(
+  machine: Machine<Definition>,
+  calls: MachineCalls,
+): MachineClient<Definition> {
   const { commands, queries = {} } = definitionOf(machine);
   const method =
     (name: string, call: keyof MachineCalls) =>

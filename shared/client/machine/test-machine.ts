@@ -8,7 +8,7 @@ import { ClientError } from '../../rpc/call-error.ts';
 import { withoutAmbientInput } from './ambient.ts';
 import { checkCommand } from './define.ts';
 import { readEvents } from './events.ts';
-import { definitionOf, methodsOf } from './methods.ts';
+import { definitionOf, createMethods } from './methods.ts';
 import type { Emitted, EventOf, Machine, MachineClient } from './types.ts';
 import { BadValue } from './values.ts';
 
@@ -49,7 +49,7 @@ export function testMachine<Definition>(
     for (const emitted of first.events) onEvent?.(emitted as Emitted<EventOf<Definition>>);
     return first.result;
   };
-  return methodsOf(machine, {
+  return createMethods(machine, {
     execute: (command, { requestId }) => asCall(() => execute(command, requestId)),
     ask: (question) => asCall(() => machine.read(question, own)),
   });

@@ -18,7 +18,7 @@ type Tuning = Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>;
  */
 export async function headerWithoutLogin(connection: Connection, tuning: Tuning): Promise<ResponseHeader | undefined> {
   try {
-    return await headerOfWatch(connection, tuning);
+    return await readWatchHeader(connection, tuning);
   } catch (error) {
     if (!(error instanceof ClientError) || error.reason === 'other-store') throw error;
     if (tuning.signal.aborted) throw closedError('none');
@@ -30,7 +30,7 @@ export async function headerWithoutLogin(connection: Connection, tuning: Tuning)
  * A store with users refuses a watch by an answer that has a header, and other calls only by a status. So does etcd.
  * Undefined if the stream ends without an answer.
  */
-function headerOfWatch(connection: Connection, { timeoutMs, signal }: Tuning): Promise<ResponseHeader | undefined> {
+function readWatchHeader(connection: Connection, { timeoutMs, signal }: Tuning): Promise<ResponseHeader | undefined> {
   const stream = connection.bidi(WatchService.watch, { timeoutMs, headers: { token: '' } });
   const cancel = (): void => {
     stream.cancel();

@@ -22,12 +22,20 @@ import { ATTEMPT_MS } from '../failures.ts';
 import { Link } from '../link.ts';
 import { withRetries } from '../retry.ts';
 import type { Call, Target } from '../retry.ts';
-import { givenUp, linkedTo } from '../streams.ts';
+import { cancellationError, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { within } from '../waiting.ts';
 import { Checks, headerWithoutLogin } from './checks.ts';
-import { asUnsent, isAway, isLoggedOut, mayPass, readerOf, OtherStores, withHint } from './errors.ts';
+import {
+  asUnsent,
+  isSilentOrUnavailable,
+  isLoggedOut,
+  mayPass,
+  storeErrorReader,
+  OtherStores,
+  withHint,
+} from './errors.ts';
 import type { Advice } from './errors.ts';
 import { Silence } from './silence.ts';
 
@@ -96,9 +104,9 @@ export class StoreClient {
   #at = 0;
   readonly #closed = new AbortController();
   readonly #silence = new Silence(this.#closed.signal);
-  /** Aborted after `closed`, once the calls of `lastWord` have ended. */
+  /** Aborted after `closed`, once the calls of `cleanUp` have ended. */
   readonly #ended = new AbortController();
-  readonly #lastWords = new Set<Promise<boolean>>();
+  readonly #cleanups = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist`, or the read before it, has succeeded. */
   readonly #answered = new Set<string>();
   readonly #otherStores = new OtherStores();
@@ -201,7 +209,8 @@ export class StoreClient {
         if (isLoggedOut(error) && logins++ === 0 && this.recover(error, error.address)) return 'now';
         this.failed(error, connection);
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
-        const mayMoveOn = (isUnsent || (repeatable && isAway(error))) && number - logins < this.#addresses.length;
+        const mayMoveOn =
+          (isUnsent || (repeatable && isSilentOrUnavailable(error))) && number - logins < this.#addresses.length;
         if (!mayMoveOn || !this.recover(error, error.address)) return 'never';
         if (!error.silent && this.#links.get(error.address)?.connection.isUp === true) refusal = error;
         return 'now';
@@ -233,9 +242,9 @@ export class StoreClient {
   }
 
   /** A call that gives something back, and that `close` lets finish. Resolves with whether it has succeeded. */
-  lastWord(timeoutMs: number | undefined, send: Send<unknown>): Promise<boolean> {
+  cleanUp(timeoutMs: number | undefined, send: Send<unknown>): Promise<boolean> {
     const how = { effect: 'none', timeoutMs: timeoutMs ?? this.timeoutMs, signal: this.#ended.signal } as const;
-    const said = this.#persist(how, send)
+    const cleanup = this.#persist(how, send)
       .then(
         () => true,
         (error: unknown) => {
@@ -243,9 +252,9 @@ export class StoreClient {
           throw error;
         },
       )
-      .finally(() => this.#lastWords.delete(said));
-    this.#lastWords.add(said);
-    return said;
+      .finally(() => this.#cleanups.delete(cleanup));
+    this.#cleanups.add(cleanup);
+    return cleanup;
   }
 
   #persist<T>(how: Persistence & { readonly signal: AbortSignal }, send: Send<T>): Promise<T> {
@@ -253,7 +262,7 @@ export class StoreClient {
     const began = performance.now();
     const target: Target = {
       size: () => this.#addresses.length,
-      pick: ({ attemptMs, upTo }) => this.#reach(upTo(attemptMs), signal),
+      pick: ({ attemptMs, upTo }) => this.#connectWithin(upTo(attemptMs), signal),
       prepare: async (connection, { attemptMs, upTo }) => {
         if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(connection.address))
           await this.#requireQuorum(connection, { began, timeoutMs }, { timeoutMs: upTo(attemptMs), signal });
@@ -267,9 +276,9 @@ export class StoreClient {
         return hasUntriedAddress ? 'now' : 'later';
       },
       finalError: ({ why, last, outcome }, { cause }) => {
-        if (why === 'aborted') return givenUp(signal, outcome);
+        if (why === 'aborted') return cancellationError(signal, outcome);
         const error = asClientError(last, '');
-        return why === 'late' ? this.#late(cause ?? error, timeoutMs, outcome) : error.withOutcome(outcome);
+        return why === 'late' ? this.#timeoutError(cause ?? error, timeoutMs, outcome) : error.withOutcome(outcome);
       },
     };
     const call: Call = {
@@ -281,7 +290,7 @@ export class StoreClient {
     return withRetries(call, target, async (attempt) => {
       const { connection } = attempt;
       const answer = await send(connection, { timeoutMs: attempt.timeoutMs, signal }, attempt.retry);
-      this.heard(connection, answer, effect === 'none' ? 'none' : 'unknown');
+      this.checkStore(connection, answer, effect === 'none' ? 'none' : 'unknown');
       this.#answered.add(connection.address);
       return answer;
     });
@@ -306,7 +315,7 @@ export class StoreClient {
     this.#answered.add(connection.address);
   }
 
-  #late(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
+  #timeoutError(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
     const { address, unreachable } = last;
     const limit = `${Math.max(0, Math.round(timeoutMs))} ms (${this.#place.timeoutName ?? '--timeout'})`;
     const code = unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED';
@@ -318,7 +327,7 @@ export class StoreClient {
   }
 
   /** `connection`, within a time. */
-  async #reach(ms: number, signal: AbortSignal): Promise<Connection> {
+  async #connectWithin(ms: number, signal: AbortSignal): Promise<Connection> {
     const address = this.#addresses[this.#at] ?? '';
     const late = (): ClientError =>
       new ClientError(
@@ -332,7 +341,7 @@ export class StoreClient {
         },
       );
     const connection = await within({ timeout: { ms, error: late }, signal }, () => this.connection());
-    if (signal.aborted) throw givenUp(signal, 'none');
+    if (signal.aborted) throw cancellationError(signal, 'none');
     return connection;
   }
 
@@ -436,7 +445,7 @@ export class StoreClient {
     return connect(address, {
       ...FOR_VALUES,
       pings: this.#place.mayBeEtcd === true ? 'rare' : 'frequent',
-      fromStatus: readerOf(address, this.#place),
+      fromStatus: storeErrorReader(address, this.#place),
       secured: securedBy(this.#place.tls, 'learner'),
       metadata: () => this.#metadata(),
       interceptors: [...(this.#place.interceptors ?? [])],
@@ -451,7 +460,7 @@ export class StoreClient {
   /** The same, and resolves at the end of it. */
   async end(): Promise<void> {
     this.#closed.abort(closedError('none'));
-    if (this.#lastWords.size > 0) await Promise.allSettled(this.#lastWords);
+    if (this.#cleanups.size > 0) await Promise.allSettled(this.#cleanups);
     this.#ended.abort(closedError('none'));
     for (const link of this.#links.values()) link.close();
   }
@@ -465,9 +474,9 @@ export class StoreClient {
         if (!(error instanceof ClientError)) throw error;
         // Another store that has users refuses the token, too.
         if (isLoggedOut(error) && this.#first !== undefined) await this.#checksWithoutLogin.pass(connection);
-        throw isAway(error) || isOtherRole(error) ? asUnsent(error, address) : error;
+        throw isSilentOrUnavailable(error) || isOtherRole(error) ? asUnsent(error, address) : error;
       });
-    this.heard(connection, { header });
+    this.checkStore(connection, { header });
   }
 
   /**
@@ -478,14 +487,14 @@ export class StoreClient {
     // It must leave time for the login, or the client leaves the connection first.
     const timeoutMs = Math.min(this.#place.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS) / 3;
     const header = await headerWithoutLogin(connection, { timeoutMs, signal: this.#ended.signal });
-    if (header !== undefined && header.clusterId !== 0n) this.heard(connection, { header });
+    if (header !== undefined && header.clusterId !== 0n) this.checkStore(connection, { header });
   }
 
   /**
    * Takes note of the store that an answer names. Throws FAILED_PRECONDITION if that is not the first one, whose
    * revisions the caller knows.
    */
-  heard(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
+  checkStore(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
     const { address } = connection;
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;
     if (store === undefined) return this.#otherStores.clear();

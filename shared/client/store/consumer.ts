@@ -9,11 +9,11 @@ import type { TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { CALL, LIST, TEXT, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
-import { linkedTo, streamOf } from '../streams.ts';
+import { linkedTo, createStream } from '../streams.ts';
 import type { CallOptions, Stream } from '../types.ts';
 import type { StoreClient } from './client.ts';
 import { spanOf } from './keys.ts';
-import { compareOf, foundBy, keyOf, operationOf, readOf, requestOf, textOf } from './requests.ts';
+import { toCompare, foundBy, encodeKey, toRequestOp, toRangeOp, toTxnRequest, textOf } from './requests.ts';
 import type { Source } from './sources.ts';
 import { read } from './store.ts';
 import type { CommitOptions, Consumer, ConsumerOptions } from './types.ts';
@@ -37,7 +37,7 @@ interface Pass {
    * The position that a commit has failed to store; Infinity if none has. A commit beyond it would drop the effects of
    * that entry.
    */
-  owed: number;
+  failedPosition: number;
   readonly refused: AbortController;
 }
 
@@ -57,11 +57,11 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
     this.#source = source;
     this.#options = options;
     // The name of a log may have slashes, too.
-    this.#key = keyOf(`consumers/${encodeURIComponent(source.name)}/${name}`);
+    this.#key = encodeKey(`consumers/${encodeURIComponent(source.name)}/${name}`);
   }
 
   [Symbol.asyncIterator](): Stream<Item> {
-    return streamOf([this.#options.signal, this.#disposed.signal], (signal) => this.#entries(signal));
+    return createStream([this.#options.signal, this.#disposed.signal], (signal) => this.#entries(signal));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -77,20 +77,20 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
   async commit(entry: Item, options: CommitOptions = {}): Promise<boolean> {
     const pass = this.#passes.get(entry);
     if (pass === undefined) throw new TypeError('commit takes an entry that a loop over this consumer has given');
-    const effects = this.#effectsOf(options, pass, this.#source.positionOf(entry) + 1);
+    const effects = this.#buildEffects(options, pass, this.#source.positionOf(entry) + 1);
     const done = this.#committed.then(() => this.#commit(pass, entry, effects, options));
     this.#committed = done.catch(() => undefined);
     return done;
   }
 
   /** Arguments that are refused hold the position like any other error. */
-  #effectsOf(options: CommitOptions, pass: Pass, next: number): TxnRequest {
+  #buildEffects(options: CommitOptions, pass: Pass, next: number): TxnRequest {
     try {
       checkOptions('commit', options, COMMIT);
-      return requestOf(options);
+      return toTxnRequest(options);
     } catch (error) {
       this.#committed = this.#committed.then(() => {
-        if (next > pass.next) pass.owed = Math.min(pass.owed, next);
+        if (next > pass.next) pass.failedPosition = Math.min(pass.failedPosition, next);
       });
       throw error;
     }
@@ -124,10 +124,10 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
     const [stored] = kvs;
     return {
       id: newId(),
-      ...(stored === undefined ? { next: this.#options.from ?? 0, mark: undefined } : positionOf(stored)),
+      ...(stored === undefined ? { next: this.#options.from ?? 0, mark: undefined } : parsePosition(stored)),
       modRevision: Number(stored?.modRevision ?? 0n),
       seenAt: header?.revision ?? 0n,
-      owed: Infinity,
+      failedPosition: Infinity,
       refused: new AbortController(),
     };
   }
@@ -149,14 +149,14 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
 
   async #commit(pass: Pass, entry: Item, effects: TxnRequest, options: CallOptions): Promise<boolean> {
     const next = this.#source.positionOf(entry) + 1;
-    if (next > pass.owed) pass.refused.abort();
+    if (next > pass.failedPosition) pass.refused.abort();
     if (pass.refused.signal.aborted || next <= pass.next) return false;
-    pass.owed = next;
+    pass.failedPosition = next;
     const [key, value] = [this.#key, `${next} ${pass.id}_${this.#source.markOf(entry)}`];
     const request = {
-      compare: [compareOf({ key, modRevision: pass.modRevision }), ...effects.compare],
-      success: [operationOf({ put: key, value }), ...effects.success],
-      failure: [readOf({ key })],
+      compare: [toCompare({ key, modRevision: pass.modRevision }), ...effects.compare],
+      success: [toRequestOp({ put: key, value }), ...effects.success],
+      failure: [toRangeOp({ key })],
     };
     const end = performance.now() + (options.timeoutMs ?? this.#client.timeoutMs);
     let isInDoubt = false;
@@ -219,7 +219,7 @@ function writtenAt(stored: KeyValue | undefined, value: string): bigint | undefi
  * A position is the next slot. A commit adds the id of its writer and the mark of its entry; an operator can move it
  * with a plain put.
  */
-function positionOf({ key, value }: KeyValue): Pick<Pass, 'next' | 'mark'> {
+function parsePosition({ key, value }: KeyValue): Pick<Pass, 'next' | 'mark'> {
   const [, slot, mark] = /^(\d{1,15})(?: [^\W_]+(?:_(\w+))?)?$/.exec(textOf(value)) ?? [];
   if (slot !== undefined) return { next: Number(slot), mark };
   throw new ClientError(

@@ -18,12 +18,12 @@ export interface Advice {
 
 /** The connections that have led to another store since the client's own has last answered. */
 export class OtherStores {
-  readonly #met = new Set<Connection>();
+  readonly #connections = new Set<Connection>();
   /**
    * All addresses did. The only one must have done so on two connections, because a balancer may have chosen one
    * learner of another store.
    */
-  #areAll = false;
+  #isEveryAddress = false;
   #since: number | undefined;
   #failedAt = -Infinity;
 
@@ -40,16 +40,16 @@ export class OtherStores {
   add(connection: Connection, addresses: readonly string[]): void {
     this.failed();
     this.#since ??= performance.now();
-    const met = [...this.#met.add(connection)];
+    const met = [...this.#connections.add(connection)];
     // A client that is looking for its addresses knows none.
     if (addresses.length > 0)
-      this.#areAll = met.length > 1 && addresses.every((each) => met.some(({ address }) => address === each));
+      this.#isEveryAddress = met.length > 1 && addresses.every((each) => met.some(({ address }) => address === each));
   }
 
   clear(): void {
     // This runs for every answer, and `Set.clear` allocates.
-    if (this.#met.size > 0) this.#met.clear();
-    this.#areAll = false;
+    if (this.#connections.size > 0) this.#connections.clear();
+    this.#isEveryAddress = false;
     this.#since = undefined;
   }
 
@@ -59,7 +59,7 @@ export class OtherStores {
    */
   mayPass(error: ClientError, patienceMs: number): boolean {
     const isTaken = error.outcome === 'unknown';
-    return !this.#areAll && !isTaken && performance.now() - (this.#since ?? Infinity) < patienceMs;
+    return !this.#isEveryAddress && !isTaken && performance.now() - (this.#since ?? Infinity) < patienceMs;
   }
 }
 
@@ -70,7 +70,7 @@ export function mayPass(error: ClientError): boolean {
   return isTransient(error) || error.reason === 'log-stopped';
 }
 
-export function isAway(error: ClientError): boolean {
+export function isSilentOrUnavailable(error: ClientError): boolean {
   return error.silent || error.code === 'UNAVAILABLE';
 }
 
@@ -131,17 +131,20 @@ export function endedWatchError(cancelReason: string): ClientError {
 }
 
 /** Errors without etcd's prefixes. etcd names no outcome, but what it refuses has no effect. */
-export function readerOf(address: string, { tlsSetting, userAdvice }: Advice): (status: ReceivedStatus) => ClientError {
+export function storeErrorReader(
+  address: string,
+  { tlsSetting, userAdvice }: Advice,
+): (status: ReceivedStatus) => ClientError {
   const read = errorReader(address, 'store with the API of etcd', tlsSetting);
   return (status) => {
     if (status.details.startsWith(TOO_LARGE))
       return new ClientError('INVALID_ARGUMENT', `the request is too large to be sent: ${status.details}`, 'none');
     const error = read(status);
     const reason = reasonIn(status.details) ?? error.reason;
-    const [, said] = /^(?:etcdserver: (?:mvcc: )?|(?=election: |mutex: ))(.*)$/.exec(status.details) ?? [];
-    if (said === undefined) return error.because(reason);
+    const [, sentence] = /^(?:etcdserver: (?:mvcc: )?|(?=election: |mutex: ))(.*)$/.exec(status.details) ?? [];
+    if (sentence === undefined) return error.because(reason);
     const advice = (reason === 'user-required' ? userAdvice : undefined) ?? ADVICE[reason];
-    const message = status.get(CAUSE_TRAILER) ?? (advice === undefined ? said : `${said}: ${advice}`);
+    const message = status.get(CAUSE_TRAILER) ?? (advice === undefined ? sentence : `${sentence}: ${advice}`);
     const isRefusal = status.get(OUTCOME_TRAILER) === undefined && error.code !== 'UNAVAILABLE';
     return new ClientError(error.code, message, isRefusal ? 'none' : error.outcome, { address, cause: error }).because(
       reason,

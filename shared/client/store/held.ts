@@ -4,7 +4,7 @@ import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
 import { KVService, LeaseService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { sleep } from '../../base/retry.ts';
-import { givenUp } from '../streams.ts';
+import { cancellationError } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import { within } from '../waiting.ts';
 import { renewOn } from './renewals.ts';
@@ -13,12 +13,12 @@ import type { Persistence, StoreClient } from './client.ts';
 /** Renewals in the time that a lease lives. */
 const RENEWALS = 3;
 /** An attempt to renew gets this part of that time, so that two addresses may be silent before the lease is lost. */
-const ATTEMPT = 0.25;
+const ATTEMPT_SHARE = 0.25;
 /**
  * The last part of its time, in which a lease counts as lost: what it protects must have ended before somebody else
  * begins.
  */
-const NOTICE = 0.1;
+const NOTICE_SHARE = 0.1;
 const LATE = 'the lease could not be renewed in time, and may have ended';
 
 export class HeldLease {
@@ -37,9 +37,9 @@ export class HeldLease {
     this.id = id;
     this.#ttlMs = ttlMs;
     setMaxListeners(0, this.#lost.signal);
-    this.#livesUntil(askedAt + ttlMs);
+    this.#extendUntil(askedAt + ttlMs);
     client.closed.addEventListener('abort', this.#onClosed);
-    void this.#keep(askedAt);
+    void this.#keepRenewing(askedAt);
   }
 
   /** `ttl`: how many seconds it lives when this process is gone. */
@@ -50,7 +50,7 @@ export class HeldLease {
       askedAt = performance.now();
       return connection.unary(LeaseService.leaseGrant, { ID: 0n, TTL: BigInt(ttl) }, tuning);
     });
-    if (client.closed.aborted) throw givenUp(client.closed, 'none');
+    if (client.closed.aborted) throw cancellationError(client.closed, 'none');
     return new HeldLease(client, ID, 1_000 * Number(TTL), askedAt);
   }
 
@@ -99,7 +99,7 @@ export class HeldLease {
   }
 
   async #revoke(timeoutMs: number | undefined): Promise<void> {
-    const isRevoked = await this.#client.lastWord(timeoutMs, (connection, tuning) =>
+    const isRevoked = await this.#client.cleanUp(timeoutMs, (connection, tuning) =>
       connection.unary(LeaseService.leaseRevoke, { ID: this.id }, tuning),
     );
     // The next release tries again.
@@ -107,13 +107,13 @@ export class HeldLease {
   }
 
   readonly #onClosed = (): void => {
-    this.#stop(givenUp(this.#client.closed, 'none'));
+    this.#stop(cancellationError(this.#client.closed, 'none'));
     void this.release();
   };
 
-  async #keep(grantedAt: number): Promise<void> {
+  async #keepRenewing(grantedAt: number): Promise<void> {
     const { signal } = this.#lost;
-    const how: Persistence = { effect: 'none', signal, timeoutMs: Infinity, attemptMs: ATTEMPT * this.#ttlMs };
+    const how: Persistence = { effect: 'none', signal, timeoutMs: Infinity, attemptMs: ATTEMPT_SHARE * this.#ttlMs };
     // The store counts from a moment between the request and its answer. Only the first of the two is known to be early
     // enough.
     let askedAt = grantedAt;
@@ -125,17 +125,17 @@ export class HeldLease {
           return renewOn(connection, [this.id], tuning);
         });
         dueAt = askedAt + this.#ttlMs / RENEWALS;
-        if (ttl === 0) this.#hasEnded('the lease has ended, or was revoked');
-        else this.#livesUntil(askedAt + 1_000 * ttl);
-        if (await this.#isKeyGone(how)) this.#hasEnded('its key was deleted');
+        if (ttl === 0) this.#markEnded('the lease has ended, or was revoked');
+        else this.#extendUntil(askedAt + 1_000 * ttl);
+        if (await this.#isKeyGone(how)) this.#markEnded('its key was deleted');
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (this.isLost) return;
         // The client now reaches only another store, where others can take the same lock.
-        if (error.reason === 'other-store') this.#hasEnded(`the lease cannot be renewed (${error.message})`);
+        if (error.reason === 'other-store') this.#markEnded(`the lease cannot be renewed (${error.message})`);
         // Whatever one learner refuses, the lease lives until its time is over.
         else this.#client.skip();
-        dueAt = performance.now() + NOTICE * this.#ttlMs;
+        dueAt = performance.now() + NOTICE_SHARE * this.#ttlMs;
       }
     }
   }
@@ -155,10 +155,10 @@ export class HeldLease {
   }
 
   #leftMs(): number {
-    return this.#endsAt - NOTICE * this.#ttlMs - performance.now();
+    return this.#endsAt - NOTICE_SHARE * this.#ttlMs - performance.now();
   }
 
-  #livesUntil(endsAt: number): void {
+  #extendUntil(endsAt: number): void {
     if (this.#lost.signal.aborted) return;
     this.#endsAt = endsAt;
     this.#onEndsAt?.();
@@ -175,7 +175,7 @@ export class HeldLease {
         : setTimeout(() => this.#lose(LATE), leftMs);
   }
 
-  #hasEnded(cause: string): void {
+  #markEnded(cause: string): void {
     this.#endsAt = 0;
     this.#onEndsAt?.();
     this.#lose(cause);

@@ -53,7 +53,7 @@ export function spanOf(key: Uint8Array, isPrefix: boolean): Span {
   return { key, rangeEnd };
 }
 
-export async function* pagesOf(
+export async function* readPages(
   client: StoreClient,
   { key, rangeEnd }: Span,
   {

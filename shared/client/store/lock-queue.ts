@@ -13,13 +13,13 @@ import {
 } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
-import { givenUp, linkedTo } from '../streams.ts';
+import { cancellationError, linkedTo } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import type { Persistence, StoreClient } from './client.ts';
 import { HeldLease } from './held.ts';
 import { spanOf } from './keys.ts';
 import type { Span } from './keys.ts';
-import { compareOf, foundBy, operationOf, readOf } from './requests.ts';
+import { toCompare, foundBy, toRequestOp, toRangeOp } from './requests.ts';
 import { nextChange } from './watching.ts';
 
 const SILENT = 'the store granted a lease, but gave no place in line before the time limit';
@@ -35,7 +35,7 @@ export interface Acquired {
   readonly revision: number;
 }
 
-export interface Wish {
+export interface LockRequest {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
   /** Of the lease. Seconds. */
@@ -58,12 +58,12 @@ export function firstOf(name: Uint8Array): RangeRequest {
  * Waits for the lock; without `timeoutMs` for ever, once the store has answered this client. If it rejects, the place
  * in line is given back.
  */
-export async function acquire(client: StoreClient, wish: Wish, options: CallOptions): Promise<Acquired> {
+export async function acquire(client: StoreClient, request: LockRequest, options: CallOptions): Promise<Acquired> {
   const end = performance.now() + (options.timeoutMs ?? Infinity);
   const left = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, end - performance.now()) });
-  for (let lease = await HeldLease.take(client, wish.ttl, client.hasAnswered ? left() : options); ;) {
+  for (let lease = await HeldLease.take(client, request.ttl, client.hasAnswered ? left() : options); ;) {
     try {
-      const acquired = await waitInQueue(client, wish, lease, left());
+      const acquired = await waitInQueue(client, request, lease, left());
       if (acquired !== undefined) return acquired;
     } catch (error) {
       void lease.release();
@@ -71,14 +71,14 @@ export async function acquire(client: StoreClient, wish: Wish, options: CallOpti
       throw error instanceof ClientError ? error.withOutcome('none') : error;
     }
     void lease.release();
-    lease = await HeldLease.take(client, wish.ttl, left());
+    lease = await HeldLease.take(client, request.ttl, left());
   }
 }
 
 /** Undefined if the lease or the key was lost meanwhile. */
 async function waitInQueue(
   client: StoreClient,
-  { name, value, taken }: Wish,
+  { name, value, taken }: LockRequest,
   lease: HeldLease,
   { signal, timeoutMs = Infinity }: CallOptions,
 ): Promise<Acquired | undefined> {
@@ -91,7 +91,7 @@ async function waitInQueue(
   };
   const cancel = timeoutMs === Infinity ? undefined : realClock.after(timeoutMs, giveUp);
   try {
-    const put = operationOf({ put: key, value, lease: lease.id.toString(16) });
+    const put = toRequestOp({ put: key, value, lease: lease.id.toString(16) });
     const token = await enter(client, key, put, how);
     lease.guard(key, token);
     for (;;) {
@@ -102,7 +102,7 @@ async function waitInQueue(
       await nextChange(client, spanOf(ahead.key, false), revision, over.signal);
     }
   } catch (error) {
-    if (signal?.aborted === true) throw givenUp(signal, 'none');
+    if (signal?.aborted === true) throw cancellationError(signal, 'none');
     if (!client.closed.aborted && (lease.isLost || hasReason(error, 'no-such-lease'))) return undefined;
     throw error;
   } finally {
@@ -116,7 +116,7 @@ async function waitInQueue(
  * finds it.
  */
 async function enter(client: StoreClient, key: Uint8Array, put: RequestOp, how: Persistence): Promise<number> {
-  const request = { compare: [compareOf({ key, createRevision: 0 })], success: [put], failure: [readOf({ key })] };
+  const request = { compare: [toCompare({ key, createRevision: 0 })], success: [put], failure: [toRangeOp({ key })] };
   const answer = await client.ask(KVService.txn, request, how);
   return Number(answer.succeeded ? answer.header?.revision : foundBy(answer)?.createRevision);
 }
@@ -129,7 +129,7 @@ async function lookAhead(
   how: Persistence,
 ): Promise<{ readonly isInLine: boolean; readonly ahead: KeyValue | undefined; readonly revision: bigint }> {
   const before = { ...firstOf(name), sortOrder: Order.DESCEND, maxCreateRevision: BigInt(token - 1), keysOnly: true };
-  const request = { compare: [compareOf({ key, createRevision: token })], success: [readOf(before)], failure: [] };
+  const request = { compare: [toCompare({ key, createRevision: token })], success: [toRangeOp(before)], failure: [] };
   const answer = await client.ask(KVService.txn, request, how);
   return { isInLine: answer.succeeded, ahead: foundBy(answer), revision: answer.header?.revision ?? 0n };
 }

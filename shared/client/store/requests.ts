@@ -5,7 +5,7 @@
 import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { Compare, Compare_CompareTarget as Target, PutRequest, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RequestOp, TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
-import { BYTES, FLAG, LEASE, LIST, SLOT, bytesOf, checkOptions } from '../arguments.ts';
+import { BYTES, FLAG, LEASE, LIST, SLOT, encodeArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { spanOf } from './keys.ts';
 import type { Span } from './keys.ts';
@@ -24,18 +24,18 @@ const DELETE: Kinds<DeleteOperation> = { delete: BYTES, prefix: FLAG };
 
 const TARGETS = { modRevision: Target.MOD, createRevision: Target.CREATE, version: Target.VERSION };
 
-export function keyOf(key: string | Uint8Array, what = 'key'): Uint8Array {
-  const bytes = bytesOf(key, what);
+export function encodeKey(key: string | Uint8Array, what = 'key'): Uint8Array {
+  const bytes = encodeArgument(key, what);
   if (bytes.length === 0) throw new TypeError(`a ${what} must not be empty`);
   return bytes;
 }
 
 /** One key, or all that begin so. The empty prefix stands for all keys. */
 export function spanFor(key: string | Uint8Array, isPrefix = false): Span {
-  return spanOf(isPrefix ? bytesOf(key, 'prefix') : keyOf(key), isPrefix);
+  return spanOf(isPrefix ? encodeArgument(key, 'prefix') : encodeKey(key), isPrefix);
 }
 
-export function compareOf(condition: Condition): Compare {
+export function toCompare(condition: Condition): Compare {
   checkOptions('a condition', condition, CONDITION);
   const { key, value } = condition;
   const compares: Partial<Compare>[] = (['modRevision', 'createRevision', 'version'] as const).flatMap(($case) => {
@@ -43,33 +43,33 @@ export function compareOf(condition: Condition): Compare {
     return number === undefined ? [] : [{ target: TARGETS[$case], targetUnion: { $case, value: BigInt(number) } }];
   });
   if (value !== undefined)
-    compares.push({ target: Target.VALUE, targetUnion: { $case: 'value', value: bytesOf(value) } });
+    compares.push({ target: Target.VALUE, targetUnion: { $case: 'value', value: encodeArgument(value) } });
   // An undefined revision must not turn a compare-and-set into a plain write.
   if (compares.length !== 1)
     throw new TypeError('a condition needs exactly one of modRevision, createRevision, version and value');
-  return Compare.fromPartial({ ...compares[0], key: keyOf(key) });
+  return Compare.fromPartial({ ...compares[0], key: encodeKey(key) });
 }
 
-export function operationOf(operation: Operation): RequestOp {
+export function toRequestOp(operation: Operation): RequestOp {
   if (Object.hasOwn(operation, 'delete')) {
     const given = operation as DeleteOperation;
     checkOptions('a delete', given, DELETE);
     // An empty prefix may be a variable that was not set, and would delete everything.
-    const span = spanOf(keyOf(given.delete), given.prefix ?? false);
+    const span = spanOf(encodeKey(given.delete), given.prefix ?? false);
     return { request: { $case: 'requestDeleteRange', value: { ...span, prevKv: false } } };
   }
   const given = operation as PutOperation;
   checkOptions('a put', given, PUT);
   const id = typeof given.lease === 'object' ? given.lease.id : (given.lease ?? '0');
-  const put = { key: keyOf(given.put), value: bytesOf(given.value), lease: BigInt(`0x${id}`) };
+  const put = { key: encodeKey(given.put), value: encodeArgument(given.value), lease: BigInt(`0x${id}`) };
   return { request: { $case: 'requestPut', value: PutRequest.fromPartial(put) } };
 }
 
-export function requestOf({ if: conditions = [], then = [], else: otherwise = [] }: Transaction): TxnRequest {
-  return { compare: conditions.map(compareOf), success: then.map(operationOf), failure: otherwise.map(operationOf) };
+export function toTxnRequest({ if: conditions = [], then = [], else: otherwise = [] }: Transaction): TxnRequest {
+  return { compare: conditions.map(toCompare), success: then.map(toRequestOp), failure: otherwise.map(toRequestOp) };
 }
 
-export function readOf(range: Partial<RangeRequest>): RequestOp {
+export function toRangeOp(range: Partial<RangeRequest>): RequestOp {
   return { request: { $case: 'requestRange', value: RangeRequest.fromPartial(range) } };
 }
 
@@ -82,7 +82,7 @@ export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
-export function keyValueOf({ key, value, version, createRevision, modRevision }: WireKeyValue): KeyValue {
+export function toKeyValue({ key, value, version, createRevision, modRevision }: WireKeyValue): KeyValue {
   return {
     key: textOf(key),
     keyBytes: key,

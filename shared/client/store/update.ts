@@ -10,7 +10,7 @@ import { requireJsonArgument } from '../machine/values.ts';
 import { callBackoff } from '../retry.ts';
 import type { CallOptions } from '../types.ts';
 import type { StoreClient } from './client.ts';
-import { requestOf, textOf } from './requests.ts';
+import { toTxnRequest, textOf } from './requests.ts';
 
 export async function update<Value, Next extends Value | undefined>(
   client: StoreClient,
@@ -29,7 +29,7 @@ export async function update<Value, Next extends Value | undefined>(
     requireJsonArgument(next, 'the value');
     const lease = stored === undefined || stored.lease === 0n ? undefined : stored.lease.toString(16);
     const write = next === undefined ? { delete: key } : { put: key, value: JSON.stringify(next), lease };
-    const request = requestOf({ if: [{ key, modRevision: Number(stored?.modRevision ?? 0n) }], then: [write] });
+    const request = toTxnRequest({ if: [{ key, modRevision: Number(stored?.modRevision ?? 0n) }], then: [write] });
     if ((await client.ask(KVService.txn, request, { ...left(), effect: 'once' })).succeeded) return next;
     const waitMs = backoff.next();
     if (realClock.now() + waitMs >= end) {

@@ -7,7 +7,7 @@ import { realClock } from '../../process/clock.ts';
 import type { Connection } from '../../rpc/connection.ts';
 import { ClientError, CompactedError, messagesOf } from '../errors.ts';
 import { callBackoff } from '../retry.ts';
-import { givenUp, linkedTo } from '../streams.ts';
+import { cancellationError, linkedTo } from '../streams.ts';
 import type { Event } from '../../wire/gen-store/etcd/kv.ts';
 import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { WatchRequest, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
@@ -94,7 +94,7 @@ export async function* followRevisions(
         await sleep(realClock, backoff.next(), signal);
       }
     }
-    throw givenUp(signal, 'none');
+    throw cancellationError(signal, 'none');
   } catch (error) {
     // A watch changes nothing.
     throw error instanceof ClientError ? error.withOutcome('none') : error;
@@ -156,7 +156,7 @@ export async function* watch(
   try {
     for await (const response of messagesOf<WatchResponse>(stream, connection)) {
       asking.onAnswer();
-      client.heard(connection, response);
+      client.checkStore(connection, response);
       if (response.compactRevision > 0n) throw new CompactedError(Number(response.compactRevision));
       if (response.canceled) throw endedWatchError(response.cancelReason);
       // No progress can be told of a revision that is half sent.
@@ -189,7 +189,7 @@ function askForProgress(
   stream: ClientDuplexStream<WatchRequest, WatchResponse>,
   hasEnd: boolean,
 ): { readonly onAnswer: () => void; readonly stop: () => void } {
-  let doubt: NodeJS.Timeout | undefined;
+  let silenceTimer: NodeJS.Timeout | undefined;
   const leaveIfSilent = async (): Promise<void> => {
     if (await client.shouldLeave(connection)) stream.cancel();
   };
@@ -198,17 +198,17 @@ function askForProgress(
     // behind it.
     if (!hasEnd && client.hasLeft(connection.address)) stream.cancel();
     else stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
-    if (!hasEnd) doubt = setTimeout(() => void leaveIfSilent(), DEFAULT_TIMING.roundMs);
+    if (!hasEnd) silenceTimer = setTimeout(() => void leaveIfSilent(), DEFAULT_TIMING.roundMs);
   };
   if (hasEnd) ask();
   const timer = setInterval(ask, hasEnd ? ASK_MS : ASK_IDLE_MS);
   return {
     onAnswer() {
-      clearTimeout(doubt);
+      clearTimeout(silenceTimer);
     },
     stop() {
       clearInterval(timer);
-      clearTimeout(doubt);
+      clearTimeout(silenceTimer);
     },
   };
 }

@@ -15,7 +15,7 @@ import type { TestCluster } from '../../../services/local/embedded/testing.ts';
 import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
-import { storeOf } from '../../../shared/client/store/store.ts';
+import { createStore } from '../../../shared/client/store/store.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { Barrier } from '../../../services/learner/barrier.ts';
 import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -144,7 +144,7 @@ async function workFor(folder: string): Promise<{ requests: number; keys: number
     work.keys += answer.kvs.length;
     return answer;
   };
-  await storeOf(raw).get(folder);
+  await createStore(raw).get(folder);
   expect((await listKeys(seek, { folder, find: '', from: '' })).rows).toHaveLength(50);
   return work;
 }

@@ -64,7 +64,7 @@ test('the answer of a learner binds a client too, and a new client is free', asy
 });
 
 test('a call that only fails binds no client', async () => {
-  const { header, towards } = withFirstCluster(clientHeader());
+  const { header, connectOptions: towards } = withFirstCluster(clientHeader());
   const connection = connectTo(b.at('learners', 1), towards);
   const end = (log: string) => connection.unary(LearnerServiceService.end, { header, log }, { timeoutMs: 120_000 });
   await expect(end('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
@@ -75,7 +75,7 @@ test('a call that only fails binds no client', async () => {
 
 /** The cluster that a new client keeps to after a subscription without a message, which ends by itself or is ended. */
 async function afterIdle(cluster: InProcessCluster, ends: boolean): Promise<string> {
-  const { header, towards } = withFirstCluster(clientHeader());
+  const { header, connectOptions: towards } = withFirstCluster(clientHeader());
   const connection = connectTo(cluster.at('learners', 1), towards);
   const stream = connection.serverStream(LearnerServiceService.subscribe, { header, log: 'idle', from: 0, all: false });
   if (!ends) stream.on('metadata', () => stream.cancel());
@@ -112,7 +112,7 @@ test('a member serves a released client, which sends the headers of an origin', 
 
 test('of calls that begin before the first answer, only those to one cluster succeed', async () => {
   const header = clientHeader();
-  const { towards } = withFirstCluster(header);
+  const { connectOptions: towards } = withFirstCluster(header);
   const connections = [a, a, b, b].map((cluster) => connectTo(cluster.at('learners', 1), towards));
   const calls = connections.map((connection) =>
     connection.unary(LearnerServiceService.end, { header, log: 'x' }, { timeoutMs: 120_000 }),
@@ -127,7 +127,7 @@ test('of calls that begin before the first answer, only those to one cluster suc
 test('a stream that began before the first answer gives nothing of another cluster', async () => {
   synod = clientOf(b, b);
   await synod.propose('x', 'v');
-  const { header, towards } = withFirstCluster(clientHeader());
+  const { header, connectOptions: towards } = withFirstCluster(clientHeader());
   const connection = connectTo(b.at('learners', 1), towards);
   const request = { header: clientHeader(), log: 'x', from: 0, all: false };
   const stream = connection.serverStream(LearnerServiceService.subscribe, request);

@@ -189,7 +189,7 @@ describe("a store's client with one address", () => {
   test('goes on after one connection to another store, however many calls meet it there, but not for ever', async () => {
     const { client, connection, address } = await storeClient();
     jest.spyOn(connection, 'unary').mockResolvedValue({ header: { clusterId: 2n } });
-    client.heard(connection, { header: { clusterId: 1n } });
+    client.checkStore(connection, { header: { clusterId: 1n } });
     const meet = (): Promise<unknown> => client.connection().catch((error: unknown) => error);
     const errors = (await Promise.all([meet(), meet()])) as ClientError[];
     for (const error of errors) client.failed(error);
@@ -230,10 +230,10 @@ describe("a store's client with one address", () => {
     const { client, connection } = await storeClient();
     const asked = jest.spyOn(Connection.prototype, 'unary').mockResolvedValue({ header: { clusterId: 2n } });
     cleanups.push(() => asked.mockRestore());
-    client.heard(connection, { header: { clusterId: 1n } });
+    client.checkStore(connection, { header: { clusterId: 1n } });
     connection.renew();
     const next = client.connection();
-    client.heard(connection, { header: { clusterId: 1n } });
+    client.checkStore(connection, { header: { clusterId: 1n } });
     await expect(next).rejects.toThrow('another store answers');
     asked.mockResolvedValue({ header: { clusterId: 1n } });
     await Promise.all([client.connection(), client.connection()]);
@@ -244,7 +244,7 @@ describe("a store's client with one address", () => {
   test('checks it also if somebody else has made the new connection', async () => {
     const { client, connection } = await storeClient();
     const asked = jest.spyOn(connection, 'unary').mockResolvedValue({ header: { clusterId: 1n } });
-    client.heard(connection, { header: { clusterId: 1n } });
+    client.checkStore(connection, { header: { clusterId: 1n } });
     await client.connection();
     connection.renew();
     await connection.connects(600_000);

@@ -129,7 +129,7 @@ test.each([
     () => calls.mockRestore(),
     () => client.end(),
   );
-  if (knowsStore) client.heard(new Connection(addresses[0]!, {}), answer);
+  if (knowsStore) client.checkStore(new Connection(addresses[0]!, {}), answer);
   await expect(client.connection()).rejects.toBe(refusal);
   expect((await client.connection()).address).toBe(addresses[next]);
 });
@@ -143,7 +143,7 @@ test.each([
   persist.mockRejectedValueOnce(
     new ClientError('FAILED_PRECONDITION', refusal, 'none').because(isLost ? 'other-store' : 'permission-denied'),
   );
-  jest.spyOn(client, 'lastWord').mockResolvedValue(true);
+  jest.spyOn(client, 'cleanUp').mockResolvedValue(true);
   jest.useFakeTimers({ now: 0 });
   cleanups.push(() => jest.useRealTimers());
   const lease = await HeldLease.take(client, 60);

@@ -43,7 +43,7 @@ class FakeStore {
     const client = {
       closed: new AbortController().signal,
       skip: () => undefined,
-      lastWord: () => Promise.resolve(true),
+      cleanUp: () => Promise.resolve(true),
       persist: async ({ signal }: { signal?: AbortSignal }, attempt: (...given: object[]) => Promise<unknown>) => {
         signal?.throwIfAborted();
         return attempt(connection, {});

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { errorReader } from '../../../shared/client/errors.ts';
-import { endedWatchError, readerOf } from '../../../shared/client/store/errors.ts';
+import { endedWatchError, storeErrorReader } from '../../../shared/client/store/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
 import type { ReceivedStatus } from '../../../shared/wire/status.ts';
@@ -37,12 +37,12 @@ test.each([
   ['permission denied', 'permission-denied'],
 ])('"%s" of a store has the reason %s, in a status and at the end of a watch', (text, reason) => {
   const refusal = new Refusal(text as Refusal['text']);
-  expect(readerOf('a:1', {})(received(refusal)).reason).toBe(reason);
+  expect(storeErrorReader('a:1', {})(received(refusal)).reason).toBe(reason);
   expect(endedWatchError(`rpc error: code = Unknown desc = ${refusal.message}`).reason).toBe(reason);
 });
 
 test('a sentence without a reason of its own has that of its code', () => {
-  expect(readerOf('a:1', {})(received(new Refusal('key not found'))).reason).toBe('invalid-request');
+  expect(storeErrorReader('a:1', {})(received(new Refusal('key not found'))).reason).toBe('invalid-request');
 });
 
 const SOURCES = ['shared', 'services/learner', 'services/proposer']

@@ -1,7 +1,7 @@
 /** Changes of a store. Each is sent once, and a key is changed only if it still is what the user saw. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { compareOf, foundBy, operationOf, readOf } from '../../../../shared/client/store/requests.ts';
+import { toCompare, foundBy, toRequestOp, toRangeOp } from '../../../../shared/client/store/requests.ts';
 import { readLease } from '../../../../shared/ops/values.ts';
 import { KVService, LeaseService, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -22,7 +22,7 @@ export async function restoreKey(client: StoreClient, wish: Guarded & { readonly
 }
 
 export function deleteKey(client: StoreClient, wish: Guarded): Promise<Written> {
-  return ifUnchanged(client, wish, operationOf({ delete: keyBytes(wish.key) }));
+  return ifUnchanged(client, wish, toRequestOp({ delete: keyBytes(wish.key) }));
 }
 
 export async function revokeLease(client: StoreClient, { lease }: { readonly lease: string }): Promise<Written> {
@@ -39,9 +39,9 @@ function write(client: StoreClient, wish: Guarded, value: Uint8Array): Promise<W
 async function ifUnchanged(client: StoreClient, { key: name, seen }: Guarded, change: RequestOp): Promise<Written> {
   const key = keyBytes(name);
   const request = {
-    compare: [compareOf({ key, modRevision: seen })],
+    compare: [toCompare({ key, modRevision: seen })],
     success: [change],
-    failure: [readOf({ key, keysOnly: true })],
+    failure: [toRangeOp({ key, keysOnly: true })],
   };
   const answer = await client.ask(KVService.txn, request, { effect: 'once' });
   if (answer.succeeded) return { revision: Number(answer.header?.revision) };

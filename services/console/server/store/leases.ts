@@ -1,7 +1,7 @@
 /** Leases, and the locks and elections that hang on them. The API of etcd lists all keys of a lease only in one piece. */
 import { hasReason } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
-import { ALL_KEYS, isTooLarge, pagesOf } from '../../../../shared/client/store/keys.ts';
+import { ALL_KEYS, isTooLarge, readPages } from '../../../../shared/client/store/keys.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/lock-queue.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { leaseText, readLease } from '../../../../shared/ops/values.ts';
@@ -116,7 +116,7 @@ async function idsFrom(reader: Reader, wish: Paged, signal: AbortSignal, all: Le
 async function leasesOfReadableKeys(reader: Reader, signal: AbortSignal): ReturnType<Ask> {
   const ids = new Set<bigint>();
   for (const span of readableParts(reader, ALL_KEYS))
-    for await (const { kvs } of pagesOf(reader.client, span, { keysOnly: true })) {
+    for await (const { kvs } of readPages(reader.client, span, { keysOnly: true })) {
       signal.throwIfAborted();
       for (const { lease } of kvs) if (lease !== 0n) ids.add(lease);
     }

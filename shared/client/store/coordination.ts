@@ -1,15 +1,15 @@
 /** Leases, locks and elections for programs. */
 import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
-import { CALL, CALLBACK, DURATION, SIGNAL, bytesOf, checkArgument, checkOptions } from '../arguments.ts';
+import { CALL, CALLBACK, DURATION, SIGNAL, encodeArgument, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
-import { linkedTo, streamOf } from '../streams.ts';
+import { linkedTo, createStream } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import type { StoreClient } from './client.ts';
 import { HeldLease } from './held.ts';
 import { firstOf, lineOf, acquire } from './lock-queue.ts';
 import type { Acquired } from './lock-queue.ts';
-import { keyOf, keyValueOf, textOf } from './requests.ts';
+import { encodeKey, toKeyValue, textOf } from './requests.ts';
 import { read } from './store.ts';
 import type { Election, ElectionOptions, Held, Leader, Lease, LeaseOptions, Lock } from './types.ts';
 import { nextChange } from './watching.ts';
@@ -18,9 +18,9 @@ const ELECTION: Kinds<ElectionOptions> = { ttlMs: DURATION };
 const HOLD: Kinds<LeaseOptions> = { ...CALL, ...ELECTION };
 const TTL_MS = 10_000;
 
-export async function leaseOf(client: StoreClient, options: LeaseOptions): Promise<Lease> {
+export async function takeLease(client: StoreClient, options: LeaseOptions): Promise<Lease> {
   checkOptions('lease', options, HOLD);
-  const lease = await HeldLease.take(client, secondsOf(options), options);
+  const lease = await HeldLease.take(client, ttlSeconds(options), options);
   return {
     id: lease.id.toString(16).padStart(16, '0'),
     get signal() {
@@ -31,17 +31,17 @@ export async function leaseOf(client: StoreClient, options: LeaseOptions): Promi
   };
 }
 
-export async function lockOf(client: StoreClient, given: string | Uint8Array, options: LeaseOptions): Promise<Lock> {
+export async function takeLock(client: StoreClient, given: string | Uint8Array, options: LeaseOptions): Promise<Lock> {
   checkOptions('lock', options, HOLD);
-  const name = keyOf(given, 'name');
+  const name = encodeKey(given, 'name');
   const taken = takenError(`holds the lock ${JSON.stringify(textOf(name))}`, options);
-  const acquired = await acquire(client, { name, value: new Uint8Array(0), ttl: secondsOf(options), taken }, options);
-  return Object.assign(heldOf(acquired), { release: releaser(acquired.lease, 'release') });
+  const acquired = await acquire(client, { name, value: new Uint8Array(0), ttl: ttlSeconds(options), taken }, options);
+  return Object.assign(toHeld(acquired), { release: releaser(acquired.lease, 'release') });
 }
 
-export function electionOf(client: StoreClient, given: string | Uint8Array, settings: ElectionOptions): Election {
+export function createElection(client: StoreClient, given: string | Uint8Array, settings: ElectionOptions): Election {
   checkOptions('election', settings, ELECTION);
-  const name = keyOf(given, 'name');
+  const name = encodeKey(given, 'name');
   const election: Election = {
     async run(value, job, options = {}) {
       checkArgument('the job of run', job, CALLBACK);
@@ -57,23 +57,27 @@ export function electionOf(client: StoreClient, given: string | Uint8Array, sett
     async campaign(value, options = {}) {
       checkOptions('campaign', options, CALL);
       const taken = takenError(`leads ${JSON.stringify(textOf(name))}`, options);
-      const acquired = await acquire(client, { name, value: bytesOf(value), ttl: secondsOf(settings), taken }, options);
-      return Object.assign(heldOf(acquired), { resign: releaser(acquired.lease, 'resign') });
+      const acquired = await acquire(
+        client,
+        { name, value: encodeArgument(value), ttl: ttlSeconds(settings), taken },
+        options,
+      );
+      return Object.assign(toHeld(acquired), { resign: releaser(acquired.lease, 'resign') });
     },
     async leader(options = {}) {
       checkOptions('leader', options, CALL);
-      return leaderOf((await read(client, firstOf(name), options)).kvs[0]);
+      return toLeader((await read(client, firstOf(name), options)).kvs[0]);
     },
     observe(options = {}) {
       checkOptions('observe', options, CALL);
-      return streamOf([options.signal], async function* (signal) {
-        let told: string | undefined;
+      return createStream([options.signal], async function* (signal) {
+        let yielded: string | undefined;
         for (let limit = options; ; limit = { timeoutMs: Infinity }) {
           const { kvs, header } = await read(client, firstOf(name), { ...limit, signal });
-          const leader = leaderOf(kvs[0]);
+          const leader = toLeader(kvs[0]);
           const now = `${String(leader?.modRevision)} ${String(leader?.key)}`;
-          if (now !== told) yield leader;
-          told = now;
+          if (now !== yielded) yield leader;
+          yielded = now;
           await nextChange(client, lineOf(name), header?.revision ?? 0n, signal);
         }
       });
@@ -108,7 +112,7 @@ async function runWhileHeld(
   }
 }
 
-function heldOf({ lease, key, token }: Acquired): Held {
+function toHeld({ lease, key, token }: Acquired): Held {
   return {
     token,
     held: { key, createRevision: token },
@@ -126,11 +130,11 @@ function releaser(lease: HeldLease, call: string): (options?: CallOptions) => Pr
   };
 }
 
-function leaderOf(first: WireKeyValue | undefined): Leader | undefined {
-  return first && { ...keyValueOf(first), token: Number(first.createRevision) };
+function toLeader(first: WireKeyValue | undefined): Leader | undefined {
+  return first && { ...toKeyValue(first), token: Number(first.createRevision) };
 }
 
-function secondsOf({ ttlMs = TTL_MS }: ElectionOptions): number {
+function ttlSeconds({ ttlMs = TTL_MS }: ElectionOptions): number {
   return Math.ceil(ttlMs / 1_000);
 }
 
