@@ -18,12 +18,12 @@ export interface Addresses {
   readonly proposers: readonly string[];
   readonly learners: readonly string[];
   readonly stores: readonly string[];
-  /** Looks for the store, where `stores` cannot be known beforehand. */
+  /** Discovers the store's addresses, if they cannot be known in advance. */
   readonly findStores?: () => Promise<readonly string[]>;
   readonly tls: TlsFiles | undefined;
 }
 
-/** Ports where the default store may be served. Those after them belong to other stores. */
+/** The number of ports, one per learner, where the default store may be served. Higher ports belong to other stores. */
 const STORE_PORTS = 10;
 
 /** Returns the addresses that the environment names. Throws INVALID_ARGUMENT with the name of an invalid variable. */
@@ -64,8 +64,8 @@ function localMembers(base: number, tls: TlsFiles | undefined): Omit<Addresses, 
 }
 
 /**
- * The learners of a local cluster that serve clients of etcd. Rejects with UNAVAILABLE, which names `settings`, if
- * there is none. `urlAt`: see `storeUrlAt`.
+ * Returns the addresses at which the learners of a local cluster serve the default store. If there are none, it rejects
+ * with UNAVAILABLE, and the message suggests `settings`. For `urlAt`, see `storeUrlAt`.
  */
 export async function localStores(
   base: number,
@@ -73,7 +73,8 @@ export async function localStores(
   urlAt: (learner: string) => Promise<string | undefined>,
   settings: string,
 ): Promise<string[]> {
-  // A port may be that of an etcd, or of a further store of another cluster. Only its learner knows.
+  // An open port may belong to a real etcd, or to another cluster's additional store. So ask the matching learner
+  // whether it serves that port.
   const listening = async (ports: readonly number[]): Promise<string[]> => {
     const addresses = ports.map((port) => `${HOST}:${port}`);
     const stateOf = async (address: string, at: number): Promise<'served' | 'silent' | 'none'> => {
@@ -84,10 +85,11 @@ export async function localStores(
       return url.endsWith(`:${String(ports[at])}`) ? 'served' : 'none';
     };
     const states = await Promise.all(addresses.map(stateOf));
-    // A learner that hangs has used up much of the caller's time already.
+    // Put learners that did not answer last: asking them has already used much of the caller's time.
     return ['served', 'silent'].flatMap((state) => addresses.filter((_, at) => states[at] === state));
   };
-  // A learner is there only where another program, perhaps an etcd, had its usual port.
+  // Try the ports above the port base first. On the default port base, a learner uses one only if another program,
+  // perhaps an etcd, had taken its usual port.
   const own = await listening(Array.from({ length: STORE_PORTS }, (_, at) => base + ETCD_PORT + at));
   const found = own.length > 0 || base !== DEFAULT_PORT_BASE ? own : await listening(USUAL_ETCD_PORTS);
   if (found.length > 0) return found;
@@ -102,8 +104,8 @@ export async function localStores(
 }
 
 /**
- * The URL of the default store at a learner; empty if it serves none. Undefined if it does not answer, or does not tell
- * this caller.
+ * Asks a learner for the URL of its default store, which is empty if it serves none. Returns undefined if the learner
+ * does not answer or refuses this caller.
  */
 export async function storeUrlAt(learner: string, tls: TlsFiles | undefined): Promise<string | undefined> {
   const header = writeHeader({ cluster: '', configuration: '', role: 'client', id: 0, incarnation: undefined });

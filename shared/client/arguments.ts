@@ -1,7 +1,7 @@
 /**
- * Checks the arguments of the client before anything is sent. An argument that no call can accept causes a TypeError at
- * once, with the argument, its value and what it must be. Values that a cluster would refuse cause a ClientError with
- * outcome none.
+ * Validates the client's arguments before anything is sent. An argument of the wrong type or range throws a TypeError
+ * that names it, its value and what it must be. A value that the cluster would refuse, such as an oversized one, throws
+ * a ClientError with outcome none.
  */
 import { types } from 'node:util';
 import { SynodError } from '../base/errors.ts';
@@ -11,16 +11,19 @@ import { logName } from '../wire/codec/fields.ts';
 import { ClientError } from './errors.ts';
 import type { CallOptions } from './types.ts';
 
-/** A kind of argument: its description for people, and a check. */
+/** The rule for one kind of argument: a description for error messages, and a predicate. */
 interface Kind {
   readonly must: string;
   readonly holds: (given: unknown) => boolean;
 }
 
-/** The kind of each option. The compiler reports options without a kind; others are refused. */
+/**
+ * The rule for each option of `T`. The compiler requires one for every option, and `checkOptions` rejects any other
+ * name.
+ */
 export type Kinds<T> = { readonly [Name in keyof Required<T>]: Kind };
 
-/** The longest possible timeout of a timer. A longer one would fire immediately. */
+/** The longest delay of a Node timer, in milliseconds. A longer one would fire immediately. */
 export const MS_MAX = 2 ** 31 - 1;
 
 export const FLAG: Kind = { must: 'true or false', holds: (given) => typeof given === 'boolean' };
@@ -111,7 +114,7 @@ export function checkArgument(what: string, given: unknown, kind: Kind): void {
   if (!kind.holds(given)) throw new TypeError(`${what} must be ${kind.must}, not ${describeArgument(given)}`);
 }
 
-/** A log that clients may propose to. */
+/** Validates the name of a log that clients may propose to. */
 export function checkLog(log: string): void {
   checkRead(log, readClientLog);
 }
@@ -120,19 +123,19 @@ export function checkRequestId(id: string): void {
   rethrowAsClientError(() => readRequestId(id));
 }
 
-/** A log that clients may read, including internal ones. */
+/** Validates the name of a log that clients may read, which includes internal logs. */
 export function checkRead(log: string, read = logName): void {
   if (typeof log !== 'string') throw new TypeError(`the name of a log must be a string, not ${describeArgument(log)}`);
   rethrowAsClientError(() => read(log));
 }
 
 /**
- * The bytes of a value; strings are encoded as UTF-8. Copied, because the value may have to be sent again after the
- * caller has reused the memory.
+ * Returns the bytes of an argument, with strings encoded as UTF-8. The result is a copy, because a retry may send the
+ * value after the caller has reused its buffer.
  */
 export function encodeArgument(value: string | Uint8Array, what = 'value'): Uint8Array {
   if (typeof value === 'string') {
-    // An encoder would replace it by U+FFFD, and a different value would be chosen.
+    // Encoding would replace a lone surrogate with U+FFFD, and so silently store a different value.
     if (/\p{Surrogate}/u.test(value))
       throw new TypeError(`the ${what} holds half a surrogate pair, which UTF-8 cannot say: give bytes instead`);
   } else if (!types.isUint8Array(value))
@@ -140,14 +143,14 @@ export function encodeArgument(value: string | Uint8Array, what = 'value'): Uint
   return Buffer.from(value as Uint8Array);
 }
 
-/** The same for the value of a proposal, whose size is limited. */
+/** Like `encodeArgument`, and also checks the size limit of a proposal. */
 export function encodePayload(value: string | Uint8Array): Uint8Array {
   const bytes = encodeArgument(value);
   rethrowAsClientError(() => readPayload(bytes));
   return bytes;
 }
 
-/** Refuses what a cluster would refuse, before anything is sent. */
+/** Runs one of the validators that servers use, and converts its SynodError to a ClientError with outcome none. */
 function rethrowAsClientError(read: () => unknown): void {
   try {
     read();

@@ -1,13 +1,13 @@
 /**
- * Synod for programs. A client proposes to any proposer, reads from any learner, and does what exactly-once takes: one
- * session per log, under an id of its own, and the same number for every sending of a proposal (R12).
+ * The public client. It proposes through any proposer and reads from any learner. R12: to make each proposal take
+ * effect exactly once, it opens one session per log, and sends every attempt of a proposal with the same sequence
+ * number.
  *
  *   const synod = connect({ proposers: ['127.0.0.1:7201', '127.0.0.1:7202'], learners: ['127.0.0.1:7301'] });
  *   const { slot } = await synod.propose('orders', 'hello');
  *   for await (const entry of synod.subscribe('orders')) console.log(entry.slot, entry.value);
  *
- * Every method refuses what it cannot mean, such as a slot below 0 or an option that it does not have, with a TypeError
- * at once.
+ * Every method rejects an invalid argument, such as a negative slot or an unknown option, at once with a TypeError.
  */
 import type { Interceptor } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
@@ -144,7 +144,10 @@ const CONSUMER: Kinds<ConsumerOptions> = { log: TEXT, from: SLOT, signal: SIGNAL
 const EVENT_CONSUMER: Kinds<EventConsumerOptions<unknown>> = { events: MACHINE, from: SLOT, signal: SIGNAL };
 
 const NO_SESSION = { session: 0, sequence: 0, acknowledged: 0 };
-/** The last attempt of a request needs time to arrive before its id expires. Milliseconds. */
+/**
+ * The longest time, in milliseconds, that a call with a request id is retried. The last attempt must arrive before the
+ * cluster forgets the id.
+ */
 const REQUEST_MS_MAX = LIMITS.requestIdMs - 60_000;
 
 /**
@@ -164,9 +167,9 @@ export function connect(options: ClientOptions = {}): SynodClient {
 }
 
 /**
- * A client of one cluster, made by `connect`. One is enough for a process. Its calls go on at other members when one
- * fails. They reject with a ClientError, whose `outcome` says whether the call may have taken effect, or with a
- * TypeError for an argument that cannot be meant.
+ * A client of one cluster, made by `connect`. A process needs only one. When a member fails, calls continue at another.
+ * They reject with a ClientError, whose `outcome` says whether the call may have taken effect, or with a TypeError for
+ * an invalid argument.
  */
 export class SynodClient {
   /** The keys and values of the cluster. */
@@ -179,15 +182,15 @@ export class SynodClient {
   readonly #learnerAddresses: readonly string[];
   readonly #leaderSearch: LeaderSearch;
   /**
-   * The session of each log, opened by the first proposal. Every session has its own client id. Under an old id, a
-   * leader that has not noticed an expiry might return the expired session, or another proposal might have opened one
-   * already; sequence numbers that start again in it would be taken for retries (R12).
+   * The session for each log, opened by the first proposal. R12: every session gets a new client id. With a reused id,
+   * a leader that has not noticed the expiry might return the expired session, or another proposal might have opened
+   * one already. Sequence numbers that start again at 1 would then be mistaken for retries.
    */
   readonly #sessions = new Map<string, Session>();
   readonly #window: Window;
   readonly #streams = new Set<ProposeStream>();
 
-  /** @internal All calls pass the `interceptors`. */
+  /** @internal The `interceptors` apply to all calls. */
   constructor(options: ClientOptions, interceptors: readonly Interceptor[] = []) {
     checkOptions('connect', options, CONNECT);
     this.#options = {
@@ -199,8 +202,8 @@ export class SynodClient {
     };
     this.#window = new Window(this.#options.attemptMs);
     const { proposers, learners, stores, findStores, tls } = resolveAddresses(options);
-    const { header, connectOptions: towards } = withFirstCluster(clientHeader(options.cluster));
-    const passed = { interceptors: [...(towards.interceptors ?? []), ...interceptors] };
+    const { header, connectOptions } = withFirstCluster(clientHeader(options.cluster));
+    const passed = { interceptors: [...(connectOptions.interceptors ?? []), ...interceptors] };
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
       new Routes(role, addresses, realRandom.next(), realClock, { ...passed, secured: securedBy(tls, role) });
     this.#header = header;
@@ -215,7 +218,9 @@ export class SynodClient {
     this.store = createStore(this.#stores);
   }
 
-  /** @internal The id of the cluster that this client keeps to; empty until it is given or has answered. */
+  /**
+   * @internal The id of the cluster that this client is pinned to; empty until the options give it or a member answers.
+   */
   get cluster(): string {
     return this.#header.cluster;
   }
@@ -262,8 +267,8 @@ export class SynodClient {
         return toProposed(await this.#propose(proposal, deadline, options), options);
       } catch (error) {
         if (!(error instanceof ClientError) || !SESSION_OVER.has(error.code)) throw error;
-        // With outcome none, this proposal did not take effect in its session, so it may be sent in a new one, once.
-        // Other calls may have noticed the same and opened one already.
+        // The session has expired. With outcome none, the proposal did not take effect in it, so it may be sent once
+        // more in a new session. Another call may already have replaced the session.
         if (this.#sessions.get(log) === session) this.#sessions.delete(log);
         if (error.outcome === 'unknown' || reopened) throw error;
       } finally {
@@ -287,7 +292,8 @@ export class SynodClient {
     checkOptions('decide', options, DECIDE);
     checkLog(log);
     const payload = encodePayload(value);
-    // A separate id, so that the answer says whether *this* value was chosen, not another one of the same client.
+    // Use a new client id for each call, so that the answer says whether this very value was chosen, and not another
+    // one from the same client.
     const client = Buffer.from(newId(), 'hex');
     const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_BASIC;
     const proposal = { log, payload, protocol, client, ...NO_SESSION, decree: true };
@@ -296,7 +302,7 @@ export class SynodClient {
   }
 
   /**
-   * Proposes many values to one log, pipelined: the fast way. See ProposeStream.
+   * Opens a stream that pipelines many values to one log, which is faster than `propose`. See ProposeStream.
    *
    * @example
    * ```js
@@ -357,8 +363,9 @@ export class SynodClient {
   }
 
   /**
-   * Has a state machine execute a command, once. Resolves with the result. With a `requestId`, the call goes on at
-   * another learner if one fails. Without one it then rejects with outcome unknown: the command may have taken effect.
+   * Executes a command on a state machine, at most once, and resolves with the result. With a `requestId`, the call is
+   * retried at another learner if one fails. Without one, it then rejects with outcome unknown: the command may have
+   * taken effect.
    *
    * @example
    * ```js
@@ -383,7 +390,7 @@ export class SynodClient {
   }
 
   /**
-   * Asks a state machine. Unless `linearizable` is false, the answer includes every command that was answered before
+   * Queries a state machine. Unless `linearizable` is false, the answer reflects every command that completed before
    * this call (R13).
    *
    * @example
@@ -396,7 +403,7 @@ export class SynodClient {
     return (await this.askWithSlot(machine, question, options)).answer;
   }
 
-  /** @internal The same, with the slot up to which the answer goes. */
+  /** @internal Like `ask`, but also returns how far the learner had applied the log when it answered. */
   askWithSlot(machine: string, question: string | Uint8Array, options: AskOptions): Promise<AskResponse> {
     checkOptions('ask', options, ASK);
     const { linearizable = true } = options;
@@ -407,8 +414,9 @@ export class SynodClient {
   }
 
   /**
-   * The commands and queries of a machine from `defineMachine`, as typed methods. Each command gets a request id unless
-   * you give one, and is retried, so it takes effect once. After `tx.refuse`, it rejects with the reason `refused`.
+   * Returns the commands and queries of a machine from `defineMachine` as typed methods. Each command gets a request id
+   * unless you give one, so it is retried safely and takes effect once. If the command calls `tx.refuse`, the method
+   * rejects with the reason `refused`.
    *
    * @example
    * ```js
@@ -438,10 +446,10 @@ export class SynodClient {
   }
 
   /**
-   * Every entry from a slot on, as it is applied, until the signal is aborted. Continues at another learner if one
-   * fails, lacks values, or is cut off from the acceptors. While all learners refuse it for lack of
-   * room, it waits. It also waits through an outage, but throws if all addresses refuse this client from
-   * its start, for `timeoutMs`.
+   * Streams every entry from a slot on, as it is applied, until the signal is aborted. It continues at another learner
+   * if one fails, lacks values, or is cut off from the acceptors. It waits while all learners are at their limits, and
+   * through an outage. It throws if this client has never reached a learner, and all addresses refuse the connection
+   * for `timeoutMs`.
    *
    * @example
    * ```js
@@ -469,7 +477,7 @@ export class SynodClient {
   }
 
   /**
-   * The end of a log: every proposal that was answered before this call is below `end` (R13).
+   * Returns the end of a log: every proposal that completed before this call has a slot below `end` (R13).
    *
    * @example
    * ```js
@@ -488,12 +496,12 @@ export class SynodClient {
   }
 
   /**
-   * Every change of a key, or of all keys with a prefix, in order: none is lost and none comes twice. It goes on at
-   * another learner if one fails, and waits while none answers. Throws a CompactedError if changes that it has not told
+   * Streams every change of a key, or of all keys with a prefix, in order and exactly once. It continues at another
+   * learner if one fails, and waits while none answers. Throws a CompactedError if changes that it has not delivered
    * yet are compacted.
    *
-   * A client has at most 400 watches open, including those of `latest`, `observe` and waiters for locks. One more
-   * throws RESOURCE_EXHAUSTED.
+   * A client can have at most 400 open watches, including those of `latest`, `observe` and callers waiting for locks.
+   * One more throws RESOURCE_EXHAUSTED.
    *
    * @example
    * ```js
@@ -510,9 +518,9 @@ export class SynodClient {
   }
 
   /**
-   * The present value of a key, then each newer one; undefined while the key does not exist. It outlasts failures as
-   * `watch` does. If changes are compacted before it has told them, it goes on with the present value. `timeoutMs`
-   * limits only the wait for the store's first answer.
+   * Streams the current value of a key, and then each newer one; undefined while the key does not exist. It survives
+   * failures as `watch` does. If changes are compacted before they are delivered, it continues with the current value.
+   * `timeoutMs` limits only the wait for the store's first answer.
    *
    * @example
    * ```js
@@ -543,13 +551,13 @@ export class SynodClient {
   }
 
   /**
-   * Waits for a lock. Callers get it in the order in which they came, also those of `etcdctl lock` and `synodctl kv
-   * lock`. It is not reentrant. Its keys are those that begin with `NAME/`: keep other keys, and the names of other
-   * locks, out of there.
+   * Waits for a lock. Callers get it in the order of their arrival, including those of `etcdctl lock` and `synodctl kv
+   * lock`. The lock is not reentrant. It uses the keys that begin with `NAME/`, so do not put other keys, or the names
+   * of other locks, under that prefix.
    *
-   * Once this client has reached the store, it waits for ever, also through an outage, unless `timeoutMs`
-   * (DEADLINE_EXCEEDED) or `signal` (CANCELLED) ends the wait and gives the place in line back. A waiter that loses its
-   * lease takes a new place at the end of the line.
+   * Once this client has reached the store, it waits indefinitely, even through an outage. `timeoutMs`
+   * (DEADLINE_EXCEEDED) or `signal` (CANCELLED) ends the wait and gives up the place in the queue. A waiter that loses
+   * its lease moves to the end of the queue.
    *
    * @example
    * ```js
@@ -566,8 +574,8 @@ export class SynodClient {
   }
 
   /**
-   * An election, the same that `etcdctl elect` and `synodctl kv elect` take part in. Its keys are those that begin with
-   * `NAME/`, as with a lock.
+   * Returns an election, which `etcdctl elect` and `synodctl kv elect` can take part in too. Like a lock, it uses the
+   * keys that begin with `NAME/`.
    *
    * @example
    * ```js
@@ -596,11 +604,14 @@ export class SynodClient {
   }
 
   /**
-   * A reader of a log whose position is stored in the key `consumers/LOG/NAME`, with LOG encoded as in a URL. Consumers
-   * with different names each get all entries. Processes that share a name may get the same entry, and only one can
-   * commit it. A loop ends with FAILED_PRECONDITION if the position is from another log, as after `snapshot restore`
-   * into a new cluster: put the number of the next slot into that key, or delete it. It ends with the reason
-   * `values-dropped` if the log was trimmed beyond the position, also for a new consumer: put a later number into the key.
+   * Returns a reader of a log that stores its position in the key `consumers/LOG/NAME`, with LOG encoded as in a URL.
+   * Consumers with different names each get all entries. Processes that share a name may get the same entry, but only
+   * one can commit it.
+   *
+   * A loop throws FAILED_PRECONDITION if the stored position comes from another log, as after `snapshot restore` into a
+   * new cluster: put the number of the next slot into that key, or delete the key. A loop throws with the reason
+   * `values-dropped` if the log was trimmed beyond the position, even for a new consumer: put a later slot number into
+   * the key.
    *
    * @example
    * ```js
@@ -615,8 +626,9 @@ export class SynodClient {
    */
   consumer(name: string, options: ConsumerOptions): Consumer;
   /**
-   * The same for the events that a machine emits, with the position in the key `consumers/synod.events.MACHINE/NAME`. A
-   * loop ends with the reason `values-dropped` if the machine no longer keeps the next event.
+   * Returns a consumer of the events that a machine emits. Its position is in the key
+   * `consumers/synod.events.MACHINE/NAME`. A loop throws with the reason `values-dropped` if the machine has already
+   * discarded the next event.
    */
   consumer<Definition>(name: string, options: EventConsumerOptions<Definition>): Consumer<Emitted<EventOf<Definition>>>;
   /** @internal */
@@ -634,7 +646,7 @@ export class SynodClient {
   }
 
   /**
-   * The proposers that can be asked from now on. Connections to those that stay are kept.
+   * Replaces the list of proposers. Connections to proposers that stay in the list remain open.
    *
    * @example
    * ```js
@@ -646,9 +658,9 @@ export class SynodClient {
   }
 
   /**
-   * Closes all connections and streams, so that the process can exit. Loops fail with CANCELLED; so do calls in
-   * progress, unless their current attempt succeeds. The signals of leases, locks and leads are aborted, and these are
-   * released in the background, within `timeoutMs`.
+   * Closes all connections and streams, so that the process can exit. Loops fail with CANCELLED, and so do calls in
+   * progress unless their current attempt succeeds. Leases, locks and leaderships have their signals aborted, and are
+   * released in the background within `timeoutMs`.
    *
    * @example
    * ```js
@@ -663,7 +675,9 @@ export class SynodClient {
     this.#stores.close();
   }
 
-  /** Closes the client at the end of an `await using`, and waits until all that it held is released. */
+  /**
+   * Closes the client at the end of an `await using`, and waits until its leases, locks and leaderships are released.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     this.close();
     await this.#stores.end();
@@ -698,11 +712,11 @@ export class SynodClient {
     return this.#toProposer(log, payload.length, deadline, async (attempt) => {
       const request = { ...proposal, header: this.#header, retry: attempt.retry };
       let isOver = false;
-      // An attempt that is left goes on, and must not report progress after the answer.
+      // An abandoned attempt keeps running, and must not report progress after the call has been answered.
       const sent = proposeOnce(attempt, request, options, () => isOver);
       try {
         const answer = await this.#attended(attempt, request, sent);
-        // The next proposal goes to the leader that this answer names. A decree has none.
+        // Send the next proposal to the leader that this answer names. A decree has no leader.
         if (!proposal.decree) this.#proposers.leads(log, attempt.connection, answer);
         return answer;
       } finally {
@@ -712,8 +726,8 @@ export class SynodClient {
   }
 
   /**
-   * Lets an attempt leave a silent proposer for the leader. Only MULTI has one. A retry stays: it may have left that
-   * very leader.
+   * Makes an attempt fail early if its proposer is silent and another one leads the log. Only Multi-Paxos has a leader.
+   * A retry is not watched, because the search could send it back to the very leader that it has just left.
    */
   #attended<T>(
     { connection, retry }: Attempt,
@@ -722,7 +736,7 @@ export class SynodClient {
   ): Promise<T> {
     const { log, client, protocol } = request;
     if (retry || protocol !== Protocol.PROTOCOL_MULTI) return answer;
-    // The search names a session, which needs a client, but it never opens one.
+    // The search's hello names a session, which requires a client id, although it never opens one.
     return this.#leaderSearch.attend({ connection, log, client: client.length > 0 ? client : ANY_CLIENT }, answer);
   }
 
@@ -750,7 +764,7 @@ function behindOthers(time: string): string {
   return `not sent within ${time}: it waited behind other large values or new sessions of this client; send fewer at once, or allow more time`;
 }
 
-/** The addresses of the options. Only a program that gives none at all gets those of the environment. */
+/** Returns the addresses from the options. The environment is used only if the options name no address at all. */
 function resolveAddresses({ proposers, learners, stores, tls }: ClientOptions): Addresses {
   if ((proposers ?? learners ?? stores) === undefined) {
     const found = defaultAddresses(process.env);
@@ -773,7 +787,7 @@ function callTuning(attempt: Attempt, options: CallOptions): { timeoutMs: number
     : { timeoutMs: attempt.timeoutMs, signal: options.signal };
 }
 
-/** One attempt of a proposal. Uses a stream if the caller wants its progress. */
+/** Sends a proposal once. It uses the streaming method if the caller wants progress reports. */
 function proposeOnce(
   attempt: Attempt,
   request: ProposeRequest,
@@ -798,13 +812,13 @@ function proposeOnce(
           if (known !== undefined) onProgress(known);
         }
       } catch (error) {
-        // Thrown by the caller's own function: the call rejects with it.
+        // The caller's `onProgress` has thrown, so reject the call with that error.
         reject(error instanceof Error ? error : new Error(String(error)));
         return cancel();
       }
       if (answer !== undefined) resolve(answer);
     });
-    // If there was an answer, this has no effect.
+    // If the answer has already resolved the promise, this rejection has no effect.
     onEnd(stream, connection, (error) => {
       signal?.removeEventListener('abort', cancel);
       reject(error);

@@ -1,4 +1,4 @@
-/** A counter of the state machine `counters`, which `synodctl counter` shows as well. */
+/** The client for the built-in state machine `counters`, which `synodctl counter` uses too. */
 import type { CounterCommand, CounterQuestion, CounterResult } from '../machine/counters.ts';
 import { decodeJson, encodeJson } from '../machine/json.ts';
 import { INTEGER, TEXT, checkArgument } from './arguments.ts';

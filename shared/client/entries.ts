@@ -1,4 +1,4 @@
-/** Entries of learners and the progress of proposals, as programs see them. */
+/** Converts log entries and progress events from their wire form to the client's public types. */
 import { SynodError } from '../base/errors.ts';
 import type { Progress as Told } from '../paxos/peers.ts';
 import { readBallot } from '../wire/codec/fields.ts';
@@ -11,7 +11,7 @@ import type { Entry, EntryEffect, EntryKind } from './types.ts';
 const KINDS: readonly (EntryKind | undefined)[] = [undefined, 'no-op', 'session', 'proposal', 'decree'];
 const EFFECTS: readonly (EntryEffect | undefined)[] = [undefined, 'applied', 'duplicate', 'refused', 'none'];
 
-/** A value is decoded only if somebody asks for its text. */
+/** Provides the `text` of an entry as a getter, so that a value is decoded only on demand. */
 class WithText {
   declare readonly value: Uint8Array;
 
@@ -33,7 +33,10 @@ export function readEntry(entry: LearnedEntry): Entry {
   });
 }
 
-/** Undefined for progress that this version does not know. It is only informative, so it can be skipped. */
+/**
+ * Decodes a progress event. Returns undefined for one that this version does not know, which is safe to skip because
+ * progress is only informative.
+ */
 export function readKnownProgress(wire: WireProgress): Told | undefined {
   try {
     return readProgress(wire, (acceptor) => acceptor);

@@ -8,8 +8,8 @@ import type { Connection } from '../rpc/connection.ts';
 export { ClientError, errorReader } from '../rpc/call-error.ts';
 
 /**
- * A watch needs changes that the store has compacted. Its code is OUT_OF_RANGE. Read the keys again, and watch from
- * there.
+ * A watch needs changes that the store has already compacted. The code is OUT_OF_RANGE. Read the keys again, and watch
+ * from that revision.
  */
 export class CompactedError extends ClientError {
   /** The first revision that can be read. */
@@ -23,22 +23,22 @@ export class CompactedError extends ClientError {
   }
 }
 
-/** What answered does not have the method: the address is not that of the role. */
+/** Whether the server lacks the method, which means that the address belongs to another role. */
 export function isOtherRole(error: ClientError): boolean {
   return error.code === 'UNIMPLEMENTED';
 }
 
-/** What answered is of another cluster than the request names. */
+/** Whether the server belongs to a different cluster than the request names. */
 export function isOtherCluster(error: ClientError): boolean {
   return error.code === 'FAILED_PRECONDITION' && error.reason === 'other-cluster';
 }
 
-/** The same, or it does not know the secret that this client has for its address. */
+/** Whether the server belongs to a different cluster, or rejects the secret that this client has for its address. */
 export function isForeign(error: ClientError): boolean {
   return isOtherCluster(error) || (error.code === 'PERMISSION_DENIED' && error.reason === 'other-secret');
 }
 
-/** Anything else than a SynodError is a bug, and is thrown. */
+/** Converts a SynodError to a ClientError. Any other error is a bug, and is rethrown. */
 export function asClientError(error: unknown, address: string): ClientError {
   if (error instanceof ClientError) return error;
   if (error instanceof SynodError)
@@ -54,7 +54,9 @@ export function closedError(outcome: Outcome): ClientError {
   return new ClientError('CANCELLED', 'the client is closed', outcome);
 }
 
-/** The messages of a stream. If it breaks, the iteration throws the ClientError of its status. */
+/**
+ * Iterates over the messages of a stream. If the stream breaks, the iteration throws the ClientError for its status.
+ */
 export async function* messagesOf<T>(
   stream: ClientReadableStream<T>,
   connection: Connection,
@@ -69,7 +71,10 @@ export async function* messagesOf<T>(
   }
 }
 
-/** Reports the end of a stream as an error, even if its status is OK. Only the first report counts. */
+/**
+ * Reports the end of a stream as an error, even if its status is OK. `report` may be called twice, and must ignore the
+ * second call.
+ */
 export function onEnd<T>(
   stream: ClientReadableStream<T>,
   connection: Connection,
@@ -80,7 +85,7 @@ export function onEnd<T>(
     report(asClientError(connection.errorOf(error), address));
   });
   stream.on('end', () => {
-    // If the status is an error, an `error` event follows in the same tick.
+    // If the status is an error, an `error` event follows in the same tick. Wait, so that it is reported first.
     setImmediate(() => {
       report(new ClientError('UNAVAILABLE', `${address} ended the stream`, 'unknown', { address }));
     });

@@ -1,4 +1,7 @@
-/** What the failed attempts of one call or stream have shown. */
+/**
+ * Collects the errors of the failed attempts of one call or stream, to decide about retries and to report the best
+ * cause.
+ */
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { isTransient } from '../base/retry.ts';
 import type { Connection } from '../rpc/connection.ts';
@@ -7,37 +10,40 @@ import type { ClientError } from './errors.ts';
 
 /** The default of the option `attemptMs`. */
 export const ATTEMPT_MS = 2_000;
-/** Limit for doubling the time of an attempt. */
+/** The time limit of an attempt doubles at most this many times. */
 const DOUBLINGS_MAX = 3;
 
 /**
- * The time of an attempt after so many rounds in which all were too late. Attempts that stay too short only add to the
- * work of a slow cluster.
+ * Returns the time limit of an attempt after `rounds` rounds in which every address timed out. If the limit did not
+ * grow, the retries would only add load to a cluster that is already slow.
  */
 export function doubled(attemptMs: number, rounds: number): number {
   return attemptMs * 2 ** Math.min(Math.floor(rounds), DOUBLINGS_MAX);
 }
 
 export interface Failed {
-  /** Undefined if the attempt found none. */
+  /** Undefined if the attempt failed before it had a connection. */
   readonly connection?: Connection | undefined;
   readonly tookMs?: number;
-  /** The deadline of the call left it too little time to find the cause. */
+  /** The call's deadline left the attempt so little time that its error says nothing about the real cause. */
   readonly isCutShort?: boolean;
 }
 
 export class Failures {
-  /** How many addresses there are. That may change during a call. */
+  /** Returns the number of addresses, which may change during a call. */
   readonly #size: () => number;
-  /** The last error of each address, with the one that was asked longest ago first. */
+  /** The last error from each address. The least recently tried address comes first. */
   readonly #last = new Map<string, { readonly error: ClientError; readonly connection: Connection | undefined }>();
   #newest: ClientError | undefined;
   #cause: ClientError | undefined;
-  /** How long the last attempt took that a member answered. */
+  /** The duration of the last attempt that a member refused, in milliseconds. */
   #refusalMs: number | undefined;
-  /** Attempts that ran out of time. */
+  /** The number of attempts that timed out. */
   #late = 0;
-  /** Attempts in a row that got no connection, and that found for certain no member of the role. */
+  /**
+   * The numbers of consecutive attempts that got no connection (`#unreachable`), and that proved that no member of the
+   * role is at the address (`#absent`).
+   */
   #unreachable = 0;
   #absent = 0;
 
@@ -54,12 +60,12 @@ export class Failures {
     if (error.code === 'DEADLINE_EXCEEDED' || error.silent) this.#late++;
     this.#unreachable = error.unreachable ? this.#unreachable + 1 : 0;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
-    // A member that is down says less than another one that answers.
+    // Prefer the error of a member that answered to "connection refused" from one that is down.
     const isUninformative = isCutShort || isOtherRole(error) || (error.unreachable && !this.areAllUnreachable);
     if (!error.silent && (!isUninformative || this.#cause === undefined)) this.#cause = error;
   }
 
-  /** A member has answered. */
+  /** Forgets all failures, after a member has answered. */
   reset(): void {
     if (this.#newest === undefined) return;
     this.#last.clear();
@@ -67,9 +73,7 @@ export class Failures {
     this.#late = this.#unreachable = this.#absent = 0;
   }
 
-  /**
-   * The newest error that names a cause. The last attempt is often cut short by the deadline, and reports only that.
-   */
+  /** The newest informative error. The last error is often useless, because the deadline cut its attempt short. */
   get cause(): ClientError | undefined {
     return this.#cause;
   }
@@ -78,7 +82,7 @@ export class Failures {
     return this.#unreachable >= this.#size();
   }
 
-  /** The last connection was refused, and no other address has a member either. */
+  /** Whether the last connection was refused, and every other address has also refused or belongs to another role. */
   get isNobodyThere(): boolean {
     return this.#newest?.refused === true && this.#absent >= this.#size();
   }
@@ -88,29 +92,36 @@ export class Failures {
   }
 
   /**
-   * For a write that must not be made twice: the time that must be left for another attempt. A deadline that came
-   * before one more refusal would make the outcome unknown. It is 0 until each member was tried, and a single member
-   * twice.
+   * Returns the milliseconds that must remain for another attempt of a write that may be sent only once. If the
+   * deadline passed before the member's next refusal arrived, the outcome would change from none to unknown. The result
+   * is 0 until every member has been tried, or a single member twice.
    */
   reserveMs(attempts: number): number {
     if (this.#refusalMs === undefined || attempts < Math.max(2, this.#size())) return 0;
     return Math.min(this.#refusalMs, DEFAULT_TIMING.tickMs) + 2 * DEFAULT_TIMING.heartbeatMs;
   }
 
-  /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
+  /**
+   * Whether a retry may succeed after this error. An address of the wrong role or cluster ends the call only if all
+   * addresses are like that.
+   */
   mayPass(error: ClientError): boolean {
     const isAlike = [isForeign, isOtherRole].find((is) => is(error));
     return isAlike === undefined ? isTransient(error) : this.#errors().filter(isAlike).length < this.#size();
   }
 
-  /** What a member has said, if all were tried and each that could be reached has said the like. */
+  /**
+   * Returns one of the errors if every address was tried, and all reachable ones failed with an error that matches
+   * `isAlike`.
+   */
   reportedByAll(isAlike: (error: ClientError) => boolean): ClientError | undefined {
     const reported = this.#errors().filter((error) => !error.unreachable);
     return this.#last.size >= this.#size() && reported.every(isAlike) ? reported[0] : undefined;
   }
 
   /**
-   * If the last learner has stopped the log: another one that was only late or busy. Routes would avoid it for a while.
+   * If the last learner has stopped the log, returns the connection to another learner that was only slow or busy.
+   * `Routes` would avoid that learner for a while, although it is the better choice.
    */
   get insteadOfStopped(): Connection | undefined {
     if (this.#newest?.reason !== 'log-stopped') return undefined;

@@ -13,11 +13,11 @@ import type { TlsFiles } from './tls.ts';
 
 export type { Fault, FaultAction, FaultDirection, FaultPeer } from '../wire/codec/fault.ts';
 
-/** A requested fault. By default, the role generates its id, and it lasts until it is healed. */
+/** A fault to inject. By default, the member generates its id, and it lasts until it is healed. */
 export type NewFault = Pick<Fault, 'action' | 'peers' | 'direction'> & Partial<Pick<Fault, 'id' | 'forMs'>>;
 
 export interface FaultsInForce {
-  /** Oldest first. `forMs`: the remaining time, 0 for faults that last until they are healed. */
+  /** The active faults, oldest first. `forMs` is the remaining time, or 0 for a fault that lasts until it is healed. */
   readonly faults: readonly Fault[];
   /** Messages dropped and delayed since the process started. */
   readonly messagesDropped: number;
@@ -29,12 +29,12 @@ export interface FaultsInForce {
 const noId = (): string => '';
 
 /**
- * Calls to the role at `address`. They reject with a ClientError: FAILED_PRECONDITION, outcome none, if the role's
- * setting `faults` is off. `timeoutMs`: default 5,000. `tls`: as for `connect`. Calls can be repeated safely if the
- * fault has an id.
+ * Calls to the fault service of the member at `address`. They reject with a ClientError, which is FAILED_PRECONDITION
+ * with outcome none if the member's setting `faults` is off. `timeoutMs` defaults to 5,000, and `tls` is as for
+ * `connect`. Calls can be repeated safely if the fault has an id.
  */
 export const faults = {
-  /** Injects a fault, replacing any with the same id. Resolves with the fault as it is in force. */
+  /** Injects a fault, replacing any with the same id. Resolves with the fault as the member has stored it. */
   add(address: string, fault: NewFault, timeoutMs = DEFAULT_TIMING.callMs, tls?: TlsFiles): Promise<Fault> {
     const wire = writeFault({ id: '', forMs: 0, ...fault });
     return withRole(address, tls, async (role) => {
@@ -73,7 +73,8 @@ async function withRole<T>(
   tls: TlsFiles | undefined,
   run: (role: Connection) => Promise<T>,
 ): Promise<T> {
-  // A separate connection, so that this call does not wait because an earlier one to the address has failed.
+  // Use a new connection, so that this call does not wait out the reconnect backoff of an earlier failure at this
+  // address.
   const role = connect(address, {
     fromStatus: errorReader(address),
     secured: securedBy(tls),

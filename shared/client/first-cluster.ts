@@ -1,6 +1,6 @@
 /**
- * Keeps a client with the first cluster that answers: its addresses may come to lead to another one, whose logs hold
- * other values.
+ * Pins a client to the first cluster that answers. Its addresses may later lead to another cluster, for example after a
+ * restore, whose logs hold different values.
  */
 import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
@@ -12,9 +12,10 @@ import { CLUSTER_HEADER, OUTCOME_TRAILER, REASON_TRAILER } from '../wire/status.
 import type { MemberConnectOptions } from './routes.ts';
 
 /**
- * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or has had a
- * subscription there. Members of other clusters refuse it then. A call that began earlier names none, so its answer is
- * checked here.
+ * Returns a request header whose cluster id is filled in once a connection with the returned `connectOptions` has
+ * received a message from a cluster, or has had a subscription there. From then on, members of other clusters refuse
+ * the client's requests. A call that started earlier carries no cluster id, so the interceptor checks its response
+ * instead.
  */
 export function withFirstCluster(given: Header): { header: Header; connectOptions: MemberConnectOptions } {
   const header = { ...given };
@@ -59,20 +60,24 @@ function checking(
       if (isAccepted()) listener.onReceiveMetadata(headers);
     },
     onReceiveMessage: (message: unknown) => {
-      // Other headers do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes
-      // null for no answer.
+      // Pin the cluster only on a real message. Response headers are not enough: a member with a mistyped cluster id
+      // sends them too, and then fails the call. grpc-js passes null when there is no message.
       if (header.cluster === '' && message !== null) header.cluster = cluster ?? '';
       if (isAccepted()) listener.onReceiveMessage(message);
     },
     onReceiveStatus: (received) => {
-      // A subscription may have stayed idle, and must not go on in another cluster.
+      // An idle subscription gets no message. Pin the cluster when it ends, so that it cannot resume in another
+      // cluster.
       if (header.cluster === '' && isSubscription && !isRefusal(received)) header.cluster = cluster ?? '';
       listener.onReceiveStatus(refusal ?? received);
     },
   };
 }
 
-/** A learner ends a subscription that it has taken only with UNAVAILABLE, and one with a mistyped id takes none. */
+/**
+ * Whether the learner refused the subscription instead of serving it. A learner ends a subscription that it served only
+ * with UNAVAILABLE, and a learner with a mistyped cluster id serves none.
+ */
 function isRefusal({ code, metadata }: StatusObject): boolean {
   const isFromSynod = metadata.get(OUTCOME_TRAILER).length > 0;
   return (
@@ -81,7 +86,10 @@ function isRefusal({ code, metadata }: StatusObject): boolean {
   );
 }
 
-/** Like a member's refusal, but the other cluster has taken this request. */
+/**
+ * Builds the status with which a member of another cluster refuses a call, but with outcome unknown, because the other
+ * cluster has accepted this request.
+ */
 function otherClusterStatus(first: string, other: string): StatusObject {
   const quoted = (id: string): string => JSON.stringify(shortened(id, 100));
   const metadata = new Metadata();

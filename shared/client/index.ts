@@ -1,4 +1,4 @@
-/** `synod/client`. All that is exported here is promised to users, and described in docs/reference/package.md. */
+/** `synod/client`. Everything exported here is public API, and is documented in docs/reference/package.md. */
 export type { Reason } from '../base/reasons.ts';
 export { connect, SynodClient } from './client.ts';
 export { ClientError, CompactedError } from './errors.ts';

@@ -1,7 +1,7 @@
 /**
- * Finds the leader of a log for a stream or a call whose proposer has fallen silent. A host that vanishes closes no
- * connection, and a busy proposer is silent too. So they stay where they are until another proposer leads the log.
- * Asking proposes nothing.
+ * Finds the new leader of a log for a stream or a call whose proposer has stopped responding. Silence is ambiguous: a
+ * host that vanishes closes no connection, and a busy proposer is silent too. So the stream or call stays where it is
+ * until another proposer turns out to lead the log. The search only asks for the leader, and proposes nothing.
  */
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { sleep } from '../base/retry.ts';
@@ -18,31 +18,34 @@ import type { Routes } from './routes.ts';
 
 /** Interval at which streams and calls are checked for silence. Milliseconds. */
 export const WATCH_MS = DEFAULT_TIMING.roundMs / 2;
-/** A stream or a call that has waited this long for an answer begins to ask, when it is next checked. Milliseconds. */
+/** The search starts at the first check after a stream or a call has waited this many milliseconds for an answer. */
 export const ASK_AFTER_MS = 150;
 /**
- * The pause after an answer without news. An election takes about so many short ones; after that, the cluster is only
- * slow.
+ * The pauses between questions to a proposer that names no new leader. The first `short` pauses are short, and cover
+ * about one election. After that the cluster is probably just slow, so the pauses are long.
  */
 const PAUSES = { shortMs: 20, short: 30, longMs: WATCH_MS };
-/** A hello without a session would open one. A proposer looks at the number only when proposals follow. */
+/**
+ * A placeholder session for the search's hello, because a hello without a session would open one. A proposer checks the
+ * number only when proposals follow.
+ */
 export const ANY_SESSION = 2 ** 32;
 export const ANY_CLIENT = new Uint8Array(CLIENT_KEY_BYTES);
 
-/** What waits for a proposer. */
+/** A stream or a call that waits for a proposer. */
 export interface Waiting {
   readonly connection: Connection;
   readonly log: string;
-  /** What its requests send as `client`. */
+  /** The value of the field `client` in its requests. */
   readonly client: Uint8Array;
 }
 
 export interface Silent extends Waiting {
-  /** The proposer that chose its last value, if that is known. */
+  /** The leader that chose the stream's last value, if known. */
   readonly leader?: number | undefined;
-  /** False once it has heard something, has moved, or has ended. */
+  /** Returns false once the stream or call has received something, has moved, or has ended. */
   readonly isSilent: () => boolean;
-  /** The routes lead to another proposer now. */
+  /** Called when the routes for the log lead to another proposer. */
   readonly onMoved: () => void;
 }
 
@@ -55,10 +58,13 @@ interface Call {
 export class LeaderSearch {
   readonly #routes: Routes;
   readonly #header: Header;
-  /** One question at a time for each proposer: if the cluster is overloaded, all streams of a client are silent. */
+  /**
+   * The latest question to each proposer. Questions are sent one at a time, because in an overloaded cluster all
+   * streams of a client fall silent together.
+   */
   readonly #questions = new WeakMap<Connection, Promise<unknown>>();
   readonly #watched = new Set<object | string>();
-  /** Calls without an answer. They share one timer, which runs while there are any. */
+  /** The unanswered calls. They share one timer, which runs only while there are any. */
   readonly #calls = new Set<Call>();
   #timer: NodeJS.Timeout | undefined;
   /** When each proposer last answered a call. */
@@ -70,9 +76,9 @@ export class LeaderSearch {
   }
 
   /**
-   * Settles as `answer` does. Rejects earlier, with outcome unknown, if the proposer answers no call and another one
-   * leads the log. The call is not cancelled then, because a signal for that would cost every call. It ends with its
-   * time limit.
+   * Settles as `answer` does, but rejects early with outcome unknown if the proposer answers no call and another
+   * proposer leads the log. The gRPC call is then left to time out instead of being cancelled, because cancelling would
+   * need an abort signal for every call, which is expensive.
    */
   attend<T>(waiting: Waiting, answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -103,7 +109,7 @@ export class LeaderSearch {
       const { connection, log } = call.waiting;
       const answeredAt = this.#answeredAt.get(connection);
       if (now - Math.max(call.sentAt, answeredAt ?? call.sentAt) <= ASK_AFTER_MS) continue;
-      // One call asks for all of its log.
+      // The key makes all calls for one log at one proposer share a single search.
       void this.watch(`${connection.address} ${log}`, {
         ...call.waiting,
         isSilent: () => this.#calls.has(call) && this.#answeredAt.get(connection) === answeredAt,
@@ -127,8 +133,8 @@ export class LeaderSearch {
   }
 
   /**
-   * Asks the other proposers while the silence lasts. They are asked side by side, so that one that is gone too delays
-   * nothing. Does nothing if it asks for this `key` already. Never rejects.
+   * Asks the other proposers for the leader as long as the silence lasts. They are asked in parallel, so a second dead
+   * proposer causes no delay. Does nothing if a search for this `key` is already running. Never rejects.
    */
   async watch(key: object | string, silent: Silent): Promise<void> {
     if (this.#watched.has(key)) return;
@@ -143,7 +149,10 @@ export class LeaderSearch {
     this.#watched.delete(key);
   }
 
-  /** `hasLed`: the silent proposer said that it leads the log. */
+  /**
+   * Polls one proposer until it names a new leader. `hasLed` is true if the silent proposer had reported that it leads
+   * the log.
+   */
   async #keepAsking(other: Connection, silent: Silent, hasLed: boolean): Promise<void> {
     const routes = this.#routes;
     const { connection, log } = silent;
@@ -159,7 +168,7 @@ export class LeaderSearch {
       if (welcome !== undefined && this.#namesNewLeader(other, welcome, silent.leader, hasLed)) {
         routes.prefer(other);
         routes.leads(log, other, welcome);
-        // The new leader may be the silent proposer itself.
+        // The new leader may be the silent proposer itself, in which case nothing moves.
         if (routes.pick(log) !== connection) silent.onMoved();
         return;
       }
@@ -175,12 +184,14 @@ export class LeaderSearch {
   ): boolean {
     if (welcome.leader === undefined) return false;
     if (leader !== undefined && welcome.leader !== leader) return true;
-    // The silent proposer may only forward, and wait for a leader that is gone or too slow. So the leader must speak
-    // for itself.
+    // The silent proposer may only be forwarding, to a leader that is gone or too slow. Move only to a proposer that
+    // reports that it is the leader itself, and not on second-hand information.
     return !hasLed && welcome.leaderAddress === '' && this.#routes.isUsable(other);
   }
 
-  /** Opens a stream only for its welcome. Undefined if none comes in time. */
+  /**
+   * Opens a stream only to get its welcome message, which names the leader. Returns undefined if none arrives in time.
+   */
   #fetchWelcome(connection: Connection, { log, client }: Waiting): Promise<ProposeStreamWelcome | undefined> {
     const hello = { header: this.#header, log, protocol: Protocol.PROTOCOL_MULTI, client, session: ANY_SESSION };
     return new Promise((resolve) => {

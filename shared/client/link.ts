@@ -1,14 +1,17 @@
 /**
- * A client's connection to one address. The only address of a client may be that of a balancer, which chooses a learner
- * for each connection. So there can be a standby connection, for when the learner behind the first has vanished or
- * cannot serve.
+ * A client's connection to one address, with an optional standby connection. A client's only address may be a load
+ * balancer, which chooses a learner for each connection. If the learner behind the first connection vanishes or cannot
+ * serve, the second one may reach another.
  */
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import type { Connection } from '../rpc/connection.ts';
 import type { Clock } from '../base/clock.ts';
 import type { ClientError } from './errors.ts';
 
-/** Callers with short time limits must not make a connection for each call. Milliseconds. */
+/**
+ * The minimum milliseconds between two switches, so that callers with short time limits do not open a connection per
+ * call.
+ */
 export const SWITCH_EVERY_MS = DEFAULT_TIMING.tickMs;
 
 export class Link {
@@ -24,14 +27,15 @@ export class Link {
     this.#used = open();
   }
 
-  /** The connection for new calls. It connects at the first one. */
+  /** The connection for new calls. It connects when the first call is made. */
   get connection(): Connection {
     return this.#used;
   }
 
   /**
-   * Lets the balancer choose again if another learner may do better. Errors on the standby say nothing about the
-   * connection in use. Not for streams that break: a switch can break streams, so each one would cause the next.
+   * Reconnects or switches after an error that another learner might not give, so that the load balancer chooses again.
+   * Errors on the standby connection are ignored. Do not call this for a broken stream: a switch can itself break
+   * streams, so each switch would cause the next.
    */
   leaveAfter(error: ClientError, failed: Connection): void {
     const isStopped = error.reason === 'log-stopped';
@@ -40,10 +44,10 @@ export class Link {
   }
 
   /**
-   * If new calls still use `failed`, moves them to another connection. `failed` stays open as the standby, because its
-   * learner may only be slow, and writes that wait there would end with outcome unknown. For the same reason the
-   * standby is not renewed while unary calls wait on it. Calls go back to it if the balancer refuses the new
-   * connection.
+   * Moves new calls to another connection, if they still use `failed`. `failed` stays open as the standby, because its
+   * learner may only be slow, and closing it would make the outcome of waiting writes unknown. For the same reason, the
+   * standby is not renewed while unary calls wait on it. If the load balancer refuses the new connection, calls go back
+   * to the standby.
    */
   switchFrom(failed: Connection): void {
     if (failed !== this.#used || failed.isClosed) return;
@@ -52,8 +56,8 @@ export class Link {
       const now = this.#clock.now();
       if ((standby?.unaryCalls ?? 0) > 0 || now - this.#switchedAt < SWITCH_EVERY_MS) return;
       this.#switchedAt = now;
-      // Not closed: a caller may hold it between two calls. Its streams break by the next ping, and their readers
-      // resume.
+      // Renew the standby instead of closing it, because a caller may hold it between two calls. Its streams break by
+      // the next ping, and their readers resume.
       standby?.renew();
     } else if (!failed.hasFailed || standby?.isUp !== true) return;
     this.#used = standby ?? this.#open();

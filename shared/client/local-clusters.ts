@@ -1,6 +1,7 @@
 /**
- * The clusters that this user runs on this machine. Each leaves a note with an operator's credential in the temporary
- * folder, which only the user can read, so that synodctl and the console find it from any working directory.
+ * Finds the clusters that this user runs on this machine. Each cluster leaves a note in the temporary directory: a file
+ * that only the user can read, with the cluster's addresses and an operator's credential. That is how synodctl and the
+ * console get the credential from any working directory.
  */
 import { randomUUID } from 'node:crypto';
 import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,24 +10,25 @@ import { join } from 'node:path';
 import { showSecrets } from '../rpc/keyring.ts';
 import { removeFile } from '../process/files.ts';
 
-/** The name of a note has the pid of its process. */
+/** The file name of a note, which includes the id of the process that wrote it. */
 const NOTE = /^synod-cluster\.([1-9]\d*)\./;
 
 export interface LocalCluster {
   readonly portBase: number;
-  /** Its data directory, if npm start runs it. */
+  /** The cluster's data directory, if `npm start` runs it. */
   readonly data?: string;
-  /** The addresses of its members, and of its default store. Only these may be sent the credential. */
+  /** The addresses of the members and of the default store. The credential may be sent only to these. */
   readonly addresses: readonly string[];
-  /** Those of its learners, which know the addresses of further stores. */
+  /** The addresses of the learners, which can be asked for the addresses of additional stores. */
   readonly learners: readonly string[];
   readonly secret?: string | undefined;
   readonly tls?: { readonly ca: string; readonly cert: string; readonly key: string };
 }
 
 /**
- * Makes this process, and this user's tools, operators of a cluster that this process runs. Returns what ends that. The
- * cluster also runs where no note can be left: a refusal then says how else to give the credential.
+ * Gives this process and the user's tools operator rights for a cluster that this process runs, by registering its
+ * secret and writing a note. Returns a function that undoes both. Failing to write the note is not an error: a tool
+ * that is then refused explains how else to pass the credential.
  */
 export function announce(cluster: LocalCluster): () => void {
   const { secret, addresses } = cluster;
@@ -44,7 +46,7 @@ export function announce(cluster: LocalCluster): () => void {
   };
 }
 
-/** Those whose process still runs. */
+/** Returns this user's local clusters whose process is still running. */
 export function localClusters(): LocalCluster[] {
   return ownNotes().flatMap(
     ({ file, isAlive }) =>
@@ -60,7 +62,10 @@ export function findClusterAt(
   return clusters.find((cluster) => addresses.some((address) => cluster.addresses.includes(address)));
 }
 
-/** A process that was killed leaves its note behind, and others may have its ports by now. */
+/**
+ * Lists this user's notes, and whether their process is alive. A killed process leaves its note behind, and other
+ * programs may have taken its ports since.
+ */
 function ownNotes(): { readonly file: string; readonly isAlive: boolean }[] {
   return (attempt(() => readdirSync(tmpdir())) ?? []).flatMap((name) => {
     const [, pid] = NOTE.exec(name) ?? [];
@@ -70,7 +75,10 @@ function ownNotes(): { readonly file: string; readonly isAlive: boolean }[] {
   });
 }
 
-/** Other users may leave files with such names. Windows has no such modes, and a temporary folder for each user. */
+/**
+ * Whether only this user can access the file. Other users could plant files with the name of a note. Windows has no
+ * such file modes, but gives each user a separate temporary directory.
+ */
 function isPrivate(file: string): boolean {
   const found = lstatSync(file);
   const uid = process.getuid?.();
@@ -86,8 +94,8 @@ function attempt<T>(run: () => T): T | undefined {
 }
 
 /**
- * For the few calls of programs that are for operators. While `run` lasts, calls to these addresses show the secret of
- * this user's local cluster, or else that of SYNOD_SECRET.
+ * Runs one of the few client calls that need operator rights. During `run`, calls to these addresses carry the secret
+ * of the user's local cluster there, or else the one in SYNOD_SECRET.
  */
 export async function asOperator<T>(addresses: readonly string[], run: () => Promise<T>): Promise<T> {
   const own = findClusterAt(addresses, localClusters());

@@ -47,7 +47,7 @@ type State =
   | { readonly kind: 'opening' | 'up'; readonly connection: Connection; readonly stream: Wire }
   | { readonly kind: 'closed'; readonly error: ClientError };
 
-/** What a stream gets from its client. */
+/** The options of a stream, with what it shares with the client that creates it. */
 export interface StreamSetup extends ProposeStreamOptions {
   readonly routes: Routes;
   readonly leaderSearch: LeaderSearch;
@@ -61,49 +61,57 @@ export interface StreamSetup extends ProposeStreamOptions {
 }
 
 /**
- * Many proposals to one log, made by `proposeStream`. They are sent in batches and go on at another proposer if one
- * fails. Each takes effect once, and in the order of writing, also across a change of leader.
+ * A stream of many proposals to one log, made by `proposeStream`. Proposals are sent in batches, and continue at
+ * another proposer if one fails. Each takes effect once, in the order of writing, even across a change of leader.
  */
 export class ProposeStream {
   readonly #setup: StreamSetup;
   readonly #inFlightMax: number;
   readonly #backoff = callBackoff();
-  /** Proposals without an answer. */
+  /** The proposals that have no answer yet. */
   readonly #proposals = new Unanswered();
-  /** Callers that wait for the window, and for all answers. */
+  /** The callers that wait for room in the window (`#writers`), and for all answers (`#idle`). */
   readonly #writers = new Waiters();
   readonly #idle = new Waiters();
-  /** Each session has its own client id: a late leader may still know an expired session under an old one. */
+  /**
+   * Each session gets a new client id, because a leader that is behind may still know the expired session under the old
+   * id.
+   */
   #client = newClient();
   #session: number | undefined;
   /**
-   * Sequence numbers that did not take effect because their session is gone. They are sent in the next session once no
-   * others are left in this one.
+   * The proposals that were refused without effect because their session has expired. They are sent in a new session
+   * once nothing else is in flight in the old one.
    */
   readonly #expired = new Set<number>();
   /**
-   * This is the second session, and nothing was chosen in it yet. A proposal that is refused now would be refused in a
-   * third one, too.
+   * True from the renewal of an expired session until something is chosen in the new one. A proposal refused for its
+   * session during that time fails, because a third session would refuse it too.
    */
   #isRenewedSession = false;
   #window: number = LIMITS.sessionWindow;
   #flushing = false;
   #full = false;
-  /** While the stream waits after a refusal: the lowest number that was refused. Later values could not pass it. */
+  /**
+   * During the backoff after a temporary refusal, the lowest refused sequence number. Nothing is sent meanwhile,
+   * because in an ordered session later values cannot overtake it.
+   */
   #resendFrom: number | undefined;
   readonly #failures: Failures;
-  /** The stream was opened at another proposer because that one leads the log. */
+  /** True if this stream was just reopened to reach the leader. It keeps the stream from moving twice in a row. */
   #hasMoved = false;
   /** The leader of the log when the last proposal of this stream was chosen. */
   #leader: number | undefined;
   #isLedElsewhere = false;
-  /** Why the last try came to nothing; empty once the stream is connected, and once something is chosen. */
+  /**
+   * The message of the last failure, for timeout errors. It is cleared when the stream connects or a value is chosen.
+   */
   #lastFailure = '';
-  /** The stream was connected once: the cluster exists, so it is worth waiting for. */
+  /** True once the stream has connected. The cluster then evidently exists, so `failFast` stops applying. */
   #wasUp = false;
   /**
-   * Number of consecutive streams that were abandoned without any answer. Each one gets twice the time of the one
-   * before, for slow clusters.
+   * The number of consecutive gRPC streams that were abandoned for silence. Each gets twice the time of the one before,
+   * in case the cluster is only slow.
    */
   #silences = 0;
   #receivedAt = realClock.now();
@@ -123,7 +131,8 @@ export class ProposeStream {
   }
 
   /**
-   * The id of a proposal by its sequence, while it is being answered. Later proposals may belong to another session.
+   * Returns the id of the proposal with this sequence number. Call it while that proposal is being answered, as in
+   * `onAnswer`, because later proposals may belong to another session.
    *
    * @example
    * ```js
@@ -138,7 +147,7 @@ export class ProposeStream {
     return { client: this.#client.id, session: this.#session ?? 0, sequence };
   }
 
-  /** The stream has ended, and takes no more values. */
+  /** Whether the stream has ended and accepts no more values. */
   get isClosed(): boolean {
     return this.#state.kind === 'closed';
   }
@@ -254,7 +263,8 @@ export class ProposeStream {
       this.#proposals.leave(sequence)?.reject(this.#timeoutError(timeoutMs, 'unknown'));
       return;
     }
-    // It is not sent any more. That is no answer of a proposer, so the limits for those go on.
+    // The value was never sent, so withdraw it. Do not use `#settle`: this is no answer from a proposer, and must not
+    // reset the stream's timeouts.
     const error = this.#timeoutError(timeoutMs, 'none');
     this.#proposals.remove(sequence)?.reject(error);
     this.#setup.onAnswer?.({ kind: 'refused', firstSequence: sequence, count: 1, error });
@@ -262,8 +272,8 @@ export class ProposeStream {
   }
 
   /**
-   * Resolves when all written values are chosen, and ends the stream. Rejects if some were refused; the outcome is that
-   * of those.
+   * Resolves when all written values are chosen, and ends the stream. Rejects if any were refused, with an outcome that
+   * covers the refused values.
    *
    * @example
    * ```js
@@ -340,7 +350,10 @@ export class ProposeStream {
     }
   }
 
-  /** Throws a ClientError if there is nobody to connect to. */
+  /**
+   * Opens a gRPC stream to the proposer that the routes pick. Throws a ClientError if there is none, or the client is
+   * closed.
+   */
   #connect(): State {
     const { routes, log } = this.#setup;
     if (routes.closed.aborted) throw closedError('none');
@@ -353,7 +366,7 @@ export class ProposeStream {
       try {
         this.#onMessage(connection, stream, message);
       } catch (error) {
-        // The list of proposers may be empty by now.
+        // Reconnecting is impossible if `setProposers` has emptied the list in the meantime.
         this.#end(asClientError(error, connection.address));
       }
     });
@@ -387,7 +400,8 @@ export class ProposeStream {
     for (const chosen of message.chosen) this.#onChosen(chosen);
     for (const refused of message.refused) this.#onRefused(refused);
     if (this.#state.kind === 'closed') return;
-    // After a failover there is often nowhere else to go, and a new stream would only send everything again.
+    // The leader has changed, but stay here if all other proposers have failed recently, as is common after a failover.
+    // A new stream would come back here, and only send everything again.
     this.#isLedElsewhere &&= !this.#setup.routes.isLastUsable(connection);
     if (this.#isLedElsewhere && this.#state.kind === 'up') this.#reopen(stream);
     this.#renewSession();
@@ -404,18 +418,18 @@ export class ProposeStream {
     this.#wasUp = true;
     this.#setup.routes.answered(connection);
     this.#setup.routes.leads(this.#setup.log, connection, welcome);
-    // Another proposer than the leader forwards everything. If the leader is elsewhere again, it has just changed or
-    // cannot be reached.
+    // A proposer that is not the leader must forward everything, so move to the leader. Move only once: if the leader
+    // is elsewhere again, it has just changed or cannot be reached.
     const isMoving = !this.#hasMoved && this.#setup.routes.pick(this.#setup.log) !== connection;
     this.#hasMoved = isMoving;
     if (isMoving) return this.#reopen(stream);
     this.#state = { kind: 'up', connection, stream };
-    // Everything that was sent on an earlier stream and has no answer is sent again, marked as a retry (R12).
+    // R12: resend every unanswered proposal that was sent on an earlier stream, marked as a retry.
     this.#resendFrom = undefined;
     this.#proposals.resendFrom(0, this.#expired);
   }
 
-  /** Opens another session once nothing is left in the expired one. Sequence numbers continue. */
+  /** Opens a new session once nothing is in flight in the expired one. The sequence numbers continue. */
   #renewSession(): void {
     if (this.#expired.size === 0 || this.#state.kind !== 'up' || this.#proposals.inFlight(this.#expired).length > 0)
       return;
@@ -427,7 +441,7 @@ export class ProposeStream {
     this.#reopen(this.#state.stream);
   }
 
-  /** The next welcome says where the leader is. */
+  /** Replaces the gRPC stream, and forgets the leader, which the next welcome message names again. */
   #reopen(stream: Wire): void {
     stream.cancel();
     this.#leader = undefined;
@@ -469,8 +483,8 @@ export class ProposeStream {
       });
       return;
     }
-    // The same sequence numbers may be sent again, whatever the outcome was, and to another proposer if this one names
-    // the leader.
+    // The refusal is temporary. Resending with the same sequence numbers is safe whatever the outcome was. If the
+    // refusal names the leader, reconnect there first.
     if (leader !== '') {
       this.#onBroken(error);
       return;
@@ -489,7 +503,7 @@ export class ProposeStream {
     this.#resendFrom = Math.min(first, this.#resendFrom ?? first);
   }
 
-  /** Answers proposals that have no answer yet. */
+  /** Delivers an answer for proposals that were still unanswered. */
   #settle(answer: StreamAnswer): void {
     this.#progressAt = this.#receivedAt;
     this.#silences = 0;
@@ -513,14 +527,17 @@ export class ProposeStream {
     if (!this.#failures.mayPass(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);
     const cancel = realClock.after(error.leader === undefined ? this.#backoff.next() : 0, () => {
-      // The list of proposers may be empty by now.
+      // Reconnecting is impossible if `setProposers` has emptied the list in the meantime.
       if (routes.size === 0) this.#end(error);
       else this.#state = this.#connect();
     });
     this.#state = { kind: 'waiting', cancel };
   }
 
-  /** A stream without answers, or without a proposer, is eventually abandoned. */
+  /**
+   * Runs periodically. It ends the stream after `timeoutMs` without progress, reconnects if the proposer has been
+   * silent for a whole attempt, and after a shorter silence starts to search for a new leader.
+   */
   #checkSilence(): void {
     if (this.#proposals.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
@@ -542,7 +559,7 @@ export class ProposeStream {
     }
   }
 
-  /** Moves the stream as soon as another proposer leads its log. */
+  /** Asks the other proposers for the leader, and moves the stream as soon as another one leads the log. */
   #searchLeader(state: State & { kind: 'opening' | 'up' }): void {
     const receivedAt = this.#receivedAt;
     void this.#setup.leaderSearch.watch(state, {
@@ -557,12 +574,12 @@ export class ProposeStream {
     });
   }
 
-  /** Ends permanently. Proposals without an answer are refused, with outcome none only if they were never sent. */
+  /** Ends the stream permanently. Unanswered proposals are refused, with outcome none only if they were never sent. */
   #end(error: ClientError): void {
     if (this.#state.kind === 'closed') return;
     clearInterval(this.#watch);
     const state = this.#state;
-    // Later calls get this error, and their values are never sent.
+    // Later calls get this error with outcome none, because their values are never sent.
     this.#state = { kind: 'closed', error: error.withOutcome('none') };
     if (state.kind === 'waiting') state.cancel();
     else if (this.#proposals.length === 0) state.stream.end();

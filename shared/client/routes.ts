@@ -1,4 +1,4 @@
-/** Connections to the members of one role, and which one to ask next. */
+/** Keeps the connections to the members of one role, and chooses which member gets the next request. */
 import { setMaxListeners } from 'node:events';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { SynodError, hasReason } from '../base/errors.ts';
@@ -13,45 +13,46 @@ import { ClientError, errorReader, isForeign, isOtherRole } from './errors.ts';
 import { Link } from './link.ts';
 import { within } from './waiting.ts';
 
-/** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
+/** The maximum number of logs whose leader is cached. A cache miss only costs one forwarded proposal. */
 const HINTS_MAX = 1_000;
-/** Time limit for a connection, which takes two round trips, before another member is tried. Milliseconds. */
+/** Milliseconds to wait for a connection, which takes two round trips, before trying another member. */
 export const CONNECT_MS = 2 * DEFAULT_TIMING.roundMs;
-/** For this long after it failed to answer, a member is not treated as a leader, whoever names it. Milliseconds. */
+/** For this many milliseconds after it failed to answer, a member is avoided even if others name it as the leader. */
 const SUSPECT_MS = 2 * DEFAULT_TIMING.callMs;
 /**
- * A proposer, or this process, may be busy for seconds, and all calls on a connection that is given up send their
- * values again. Calls need no ping to fail over: each attempt has a time limit. A dead proposer's connection still ends
- * before the doubt about it does.
+ * Connections to proposers tolerate a long silence. A proposer, or this process, may be busy for seconds, and dropping
+ * a connection makes all its calls send their values again. Failover does not depend on pings, because each attempt has
+ * a time limit. The limit is below `SUSPECT_MS`, so a dead proposer's connection ends before that proposer is trusted
+ * again.
  */
 const TO_PROPOSERS: ChannelTuning = { silenceMsMax: SUSPECT_MS - 2_000 };
 
 interface Route {
   readonly link: Link;
-  /** The one that `link` has in use. */
+  /** The current connection of `link`. */
   readonly connection: Connection;
-  /** When it last failed to answer; undefined once it has answered again. */
+  /** When the member last failed to answer; undefined once it has answered again. */
   suspectedAt: number | undefined;
   lookedUpAt: number;
 }
 
-/** The leader of a log, or at least a member that answers for it. */
+/** The member to which requests for a log go: its leader, or at least a member that has answered for it. */
 interface Hint {
   readonly route: Route;
-  /** Its number, if it said itself that it leads the log. */
+  /** The member's id, if the member itself reported that it leads the log. */
   readonly leader: number | undefined;
 }
 
 /**
- * What an answer says of the leader of its log. The address is empty if the member that answers leads, or knows no
- * leader.
+ * The leader of a log as a response names it. The address is empty if the responding member is the leader, or knows
+ * none.
  */
 interface LeaderInfo {
   readonly leader?: number | undefined;
   readonly leaderAddress: string;
 }
 
-/** What connections to members need. */
+/** The options that the owner adds to every connection. */
 export type MemberConnectOptions = Pick<ConnectOptions, 'interceptors' | 'metadata' | 'secured'>;
 
 export class Routes {
@@ -59,7 +60,7 @@ export class Routes {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #connectOptions: MemberConnectOptions;
   #routes: readonly Route[] = [];
-  /** Replaced, but open for their calls: a command that is cut off would end with outcome unknown. */
+  /** Replaced links that stay open until their calls end. Cutting a command off would make its outcome unknown. */
   #retired: readonly Link[] = [];
   readonly #hints = new Map<string, Hint>();
   #current = 0;
@@ -77,13 +78,16 @@ export class Routes {
     this.#role = role;
     this.#clock = clock;
     this.#connectOptions = connectOptions;
-    // Every subscription listens to it.
+    // Every subscription adds a listener to this signal, so turn off Node's warning about many listeners.
     setMaxListeners(0, this.closed);
     this.set(addresses);
     this.#current = Math.floor(start * addresses.length);
   }
 
-  /** The members that can be asked from now on. Throws INVALID_ARGUMENT for an invalid address. */
+  /**
+   * Replaces the list of members, and keeps the connections to those that stay. Throws INVALID_ARGUMENT for an invalid
+   * address.
+   */
   set(addresses: readonly string[]): void {
     for (const address of addresses)
       if ((parseHostPort(address)?.port ?? 0) === 0)
@@ -109,7 +113,7 @@ export class Routes {
     };
   }
 
-  /** Aborted by `close`. Closing a connection does not end the streams on it. */
+  /** Aborted by `close`. Streams must listen to it, because closing a connection does not end the streams on it. */
   get closed(): AbortSignal {
     return this.#closing.signal;
   }
@@ -118,7 +122,10 @@ export class Routes {
     return this.#routes.length;
   }
 
-  /** The member to ask about a log: its leader, if known and reachable, otherwise one that has not failed. */
+  /**
+   * Returns the connection to use for a log: that of its leader if known and usable, otherwise that of the current
+   * member.
+   */
   pick(log: string): Connection {
     const hinted = this.#hints.get(log)?.route;
     const found = hinted !== undefined && this.#isUsable(hinted) ? hinted : this.#routes[this.#current];
@@ -137,22 +144,22 @@ export class Routes {
     return this.#routes.map(({ connection }) => connection).filter((each) => each !== than);
   }
 
-  /** Whether this member has not failed lately. */
+  /** Whether this member has not failed recently. */
   isUsable(connection: Connection): boolean {
     return this.#isUsable(this.#routes.find((each) => each.connection === connection));
   }
 
-  /** Whether all other members have failed lately, so that no leader would be picked instead of this one. */
+  /** Whether all other members have failed recently, so that `pick` would not choose any of them as the leader. */
   isLastUsable(connection: Connection): boolean {
     return this.size > 0 && this.#routes.every((route) => route.connection === connection || !this.#isUsable(route));
   }
 
-  /** Some member has answered once, so the addresses and the settings of TLS are right. */
+  /** Whether any member has ever answered, which shows that the addresses and TLS settings are correct. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;
   }
 
-  /** The member answered. */
+  /** Records that the member answered, which ends any suspicion of it. */
   answered(connection: Connection): void {
     this.#hasAnswered = true;
     const route = this.#routes.find((each) => each.connection === connection);
@@ -160,23 +167,23 @@ export class Routes {
   }
 
   /**
-   * The member answered for a log, and named the leader's address if it is a different one. That address may not be one
-   * of ours.
+   * Caches the leader that a member's response names for a log. If the response names no address, or one that is not in
+   * this client's list, requests keep going to the responding member.
    */
   leads(log: string, connection: Connection, { leader, leaderAddress }: LeaderInfo): void {
     const route = this.#findRoute(leaderAddress) ?? this.#routes.find((each) => each.connection === connection);
     if (route !== undefined) this.#hint(log, route, leaderAddress === '' ? leader : undefined);
   }
 
-  /** The number of this member, if the last word about the log was its own, that it leads. */
+  /** Returns this member's id if the latest information about the log is the member's own report that it leads. */
   leaderAt(log: string, connection: Connection): number | undefined {
     const hint = this.#hints.get(log);
     return hint?.route.connection === connection ? hint.leader : undefined;
   }
 
   /**
-   * The member answered while another one was silent. It is asked from now on where no leader is known, or the leader
-   * has failed lately.
+   * Makes this member the default, because it answered while another one was silent. The default is used for logs whose
+   * leader is unknown or has failed recently.
    */
   prefer(connection: Connection): void {
     this.answered(connection);
@@ -185,8 +192,8 @@ export class Routes {
   }
 
   /**
-   * The member failed: the next attempt goes to the leader that it named, if that is one of ours, otherwise to the next
-   * member.
+   * Records a failure of this member. The next attempt goes to the leader that the error names, if that is in the list,
+   * and otherwise to the next member.
    */
   failed(log: string, connection: Connection, error: ClientError): void {
     const at = this.#routes.findIndex((each) => each.connection === connection);
@@ -201,8 +208,8 @@ export class Routes {
   }
 
   /**
-   * Like `failed`, for a unary call. Behind a balancer, it also moves later calls away from a learner that is silent or
-   * cannot serve.
+   * Like `failed`, for a unary call. If the only address is a load balancer, it also moves later calls away from a
+   * learner that is silent or cannot serve.
    */
   callFailed(log: string, connection: Connection, error: ClientError): void {
     this.failed(log, connection, error);
@@ -210,34 +217,38 @@ export class Routes {
   }
 
   /**
-   * This connection has led to another cluster. If it goes to the only address, a balancer may choose better for the
-   * next call.
+   * Records that this connection led to another cluster. A single address may be a load balancer, so the next call uses
+   * another connection, which may reach the right cluster.
    */
   metOtherCluster(connection: Connection): void {
     if (this.size === 1) this.#routes[0]?.link.switchFrom(connection);
   }
 
   /**
-   * The only address may be that of a balancer, or a name with a new host. Then only a new connection finds another
-   * proposer.
+   * Whether the only proposer is silent on an open connection. Its address may be a load balancer, or a name that has
+   * moved to a new host, and then only a new connection reaches another proposer.
    */
   #mayBeGone({ connection }: Route, error: ClientError): boolean {
     return this.#role === 'proposer' && this.#routes.length === 1 && error.silent && connection.isUp;
   }
 
   /**
-   * Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a
-   * learner for each.
+   * Whether this error is specific to one learner, and there is only one address. That address may be a load balancer,
+   * so a new connection may reach a healthy learner.
    */
   mayBeBalanced(error: ClientError): boolean {
     return this.#routes.length === 1 && hasReason(error, 'log-stopped', 'log-incomplete');
   }
 
-  /** Calls that fail on the old connection afterwards find no route of it, so they do not connect once more. */
+  /**
+   * Replaces the only route with a new one. Calls that later fail on the old connection match no route, so they do not
+   * cause another reconnect.
+   */
   #reconnect({ link, connection }: Route): void {
     this.#routes = [this.#open(connection.address)];
     this.#retired = [...this.#retired.filter(({ isClosed }) => !isClosed), link];
-    // Calls that have just picked it must get out first.
+    // Wait one turn of the event loop, so that calls that have just picked the old connection are sent before it
+    // retires.
     setImmediate(() => {
       link.retire();
     });
@@ -253,15 +264,15 @@ export class Routes {
     return this.#routes.find(({ connection }) => connection.address === address);
   }
 
-  /** The next member that is worth an attempt, or simply the next one if there is none. */
+  /** Returns the index of the next usable member after `at`, or simply of the next member if none is usable. */
   #after(at: number): number {
     const others = this.#routes.map((_, step) => (at + 1 + step) % this.#routes.length);
     return others.find((each) => this.#isUsable(this.#routes[each])) ?? others[0] ?? 0;
   }
 
   /**
-   * False while the member might let a caller wait again. In the meantime it is connected to, and its name is looked up
-   * again, because its host may be new.
+   * Returns false for a suspected member, which might make a caller wait again. As a side effect it reconnects to that
+   * member in the background, and looks its name up again, because the host may have changed.
    */
   #isUsable(route: Route | undefined): boolean {
     if (route?.suspectedAt === undefined) return route !== undefined;

@@ -1,6 +1,7 @@
 /**
- * One session of a client in a log (R12). Each proposal has one sequence number in all its attempts. The floor is the
- * number up to which the client has all answers; numbers in use are at most a window above it.
+ * A client's session in one log. R12: each proposal keeps one sequence number in all its attempts, so that the log can
+ * drop duplicates. The floor is the number up to which the client has all answers. Numbers in use are at most one
+ * window above it.
  */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../base/assert.ts';
@@ -11,28 +12,31 @@ import { ClientError, abortedError } from './errors.ts';
 import { OutOfTime, Waiters } from './waiting.ts';
 import type { Deadline } from './waiting.ts';
 
-/** What a proposer says of a session that it has opened. */
+/** A proposer's response to opening a session. */
 interface Opened {
   readonly session: number;
   readonly window: number;
 }
 
-/** What the requests of a new session send as `client`. Entries show only its hash, the client id. */
+/**
+ * Creates the random key that the requests of a new session send as `client`. Log entries show only its hash, the
+ * client id.
+ */
 export function newClientKey(): Buffer {
   return randomBytes(CLIENT_KEY_BYTES);
 }
 
 export class Session {
   /**
-   * The client's key, used by no other session. Every attempt to open has the same, because a failed one may have
-   * succeeded.
+   * The client key, which no other session uses. Every attempt to open the session sends the same key, because an
+   * attempt that seemed to fail may have succeeded.
    */
   readonly client: Buffer;
-  /** Why the last attempt to open it has failed. */
+  /** The error of the last attempt to open the session. */
   lastError: unknown;
   readonly #waitingMax: number;
   #opened: Opened | undefined;
-  /** While it is being opened: those who wait for that. They are woken with the error, if there is one. */
+  /** The callers that wait while the session is being opened. They are woken with the error, if there is one. */
   #opening: Waiters<unknown> | undefined;
   readonly #waiting = new Waiters<number>();
   readonly #answered = new Set<number>();
@@ -49,14 +53,14 @@ export class Session {
     return this.#opened?.session;
   }
 
-  /** All numbers up to this one are answered. Sent with every attempt. */
+  /** All sequence numbers up to this one are answered. Every attempt sends it to the proposer. */
   get acknowledged(): number {
     return this.#floor;
   }
 
   /**
-   * Resolves with the id. Calls `open` unless another caller has: all share that call, so it must ignore this caller's
-   * signal. If it runs out of time, a caller that still has time makes the next one.
+   * Resolves with the session id, and calls `open` unless another caller already has. All callers share that call, so
+   * `open` must ignore this caller's signal. If it times out, a caller that still has time starts the next one.
    */
   async opened(open: () => Promise<Opened>, deadline: Deadline): Promise<number> {
     const late = (time: string): string =>
@@ -64,11 +68,12 @@ export class Session {
     while (this.#opened === undefined) {
       if (deadline.signal?.aborted === true) throw abortedError('none');
       const isOwn = this.#opening === undefined;
-      // Its own call ends in time, and its error says more.
+      // The caller that starts `open` needs no timer: that call has the same deadline, and gives a more informative
+      // error.
       const limit = isOwn ? { signal: deadline.signal } : deadline.limit(late);
       const error = await (this.#opening ?? this.#open(open)).wait(limit);
       if (error === undefined || (error instanceof OutOfTime && !isOwn && !deadline.isOver)) continue;
-      // Opening a session again returns the first one, so a failed opening has no effect.
+      // The outcome is none: the proposal was not sent, and opening again would return the same session.
       throw error instanceof ClientError ? error.withOutcome('none') : (error as Error);
     }
     return this.#opened.session;
@@ -87,12 +92,15 @@ export class Session {
     return waiters;
   }
 
-  /** A number for one proposal; return it with `end`. Undefined if the window is full. */
+  /**
+   * Takes a sequence number for one proposal, which must be given back with `end`. Returns undefined if the window is
+   * full.
+   */
   tryBegin(): number | undefined {
     return this.#waiting.length === 0 && this.#isInWindow() ? this.#next++ : undefined;
   }
 
-  /** Waits for a number. Rejects with RESOURCE_EXHAUSTED if too many calls wait already. */
+  /** Waits for a sequence number. Rejects with RESOURCE_EXHAUSTED if too many calls are already waiting. */
   async begin(deadline: Deadline): Promise<number> {
     if (this.#waiting.length >= this.#waitingMax)
       throw new ClientError(
@@ -105,7 +113,10 @@ export class Session {
     );
   }
 
-  /** The proposal has its answer, or no one will ask for it again. */
+  /**
+   * Gives back a sequence number whose proposal was answered or abandoned, and wakes callers that now fit in the
+   * window.
+   */
   end(sequence: number): void {
     assert(sequence > this.#floor && !this.#answered.has(sequence), 'R12', () => `number ${sequence} ends twice`);
     this.#answered.add(sequence);
@@ -118,7 +129,7 @@ export class Session {
   }
 }
 
-/** The window that a proposer names, within what can work. With 0, nothing would ever be sent. */
+/** Clamps the window size that a proposer reports to the usable range. With 0, nothing would ever be sent. */
 export function clampWindow({ window }: { readonly window: number }): number {
   return Math.max(1, Math.min(window, LIMITS.sessionWindow));
 }

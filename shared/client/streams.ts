@@ -1,10 +1,10 @@
-/** Loops that end: by a signal, by `break`, or when they are disposed of, also while they wait for their next item. */
+/** Async iterators that a signal, `break` or disposal can end, even while they are waiting for their next item. */
 import { ClientError, abortedError } from './errors.ts';
 import type { Outcome, Stream } from './types.ts';
 
 /**
- * A controller that is also aborted by any of these signals, with its reason. Abort it at the end, so that they forget
- * it.
+ * Creates an AbortController that also aborts, with the same reason, when any of these signals does. Abort it when
+ * done, to remove its listeners from them.
  */
 export function linkedTo(...causes: readonly (AbortSignal | undefined)[]): AbortController {
   const controller = new AbortController();
@@ -21,14 +21,17 @@ export function linkedTo(...causes: readonly (AbortSignal | undefined)[]): Abort
   return controller;
 }
 
-/** Why a call ends whose signal was aborted. The signal of a lease, or of a closed client, has a cause to tell. */
+/**
+ * Returns the error for a call whose signal was aborted. The signal of a lease or of a closed client carries a
+ * ClientError with the cause, which is then used.
+ */
 export function cancellationError({ reason }: AbortSignal, outcome: Outcome): ClientError {
   return reason instanceof ClientError ? reason.withOutcome(outcome) : abortedError(outcome);
 }
 
 /**
- * The items of a generator, which begins with the first `next` and must end, or throw, once the signal that it gets is
- * aborted. Any of `causes` ends it.
+ * Wraps a generator in a Stream that any of the `causes` ends. The generator starts at the first `next`, and must
+ * return or throw once the signal passed to it is aborted.
  */
 export function createStream<T>(
   causes: readonly (AbortSignal | undefined)[],
@@ -50,7 +53,7 @@ export function createStream<T>(
   }
   const running = run();
   const end = (): Promise<IteratorResult<T, void>> => {
-    // A generator would first wait for the item that it was asked for.
+    // Abort first: `return` on a generator would otherwise wait for a pending `next` to finish.
     ending.abort();
     return running.return();
   };

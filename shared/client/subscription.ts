@@ -19,8 +19,8 @@ import { linkedTo } from './streams.ts';
 import type { Entry, SubscribeOptions } from './types.ts';
 
 /**
- * A learner sends its headers also before a refusal. So a stream without messages counts as served only if it lasts so
- * long. Milliseconds.
+ * A stream without messages counts as served only if it stays open for this many milliseconds. Receiving response
+ * headers is not enough, because a learner also sends them before a refusal.
  */
 const SERVED_MS = DEFAULT_TIMING.callMs;
 
@@ -30,16 +30,17 @@ export interface SubscriptionOptions extends SubscribeOptions {
   readonly log: string;
   readonly failFast: boolean;
   /**
-   * With `failFast`: how long to wait for learners that served it before, when all of them are gone. Without it: for
-   * the first learner that this client ever reaches. Milliseconds.
+   * How many milliseconds to keep trying while every address refuses the connection. With `failFast`, this applies
+   * after the subscription has been served, and before that it fails at once. Without `failFast`, it applies only until
+   * this client has reached a learner, and after that there is no limit.
    */
   readonly timeoutMs: number;
 }
 
 /**
- * Every entry from `from` on, in order. Ends when the signal is aborted; throws a ClientError if no learner can serve
- * it, if it meets another cluster than that of its client, or if the client is closed. A slow reader delays the
- * learner, not this process: at most one message is read ahead.
+ * Yields every entry from `from` on, in order, until the signal is aborted. Throws a ClientError if no learner can
+ * serve the log, if it reaches a different cluster than its client's, or if the client is closed. At most one message
+ * is read ahead, so a slow reader puts backpressure on the learner instead of filling this process's memory.
  */
 export async function* subscription(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
@@ -58,8 +59,8 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
   const failures = new Failures(() => routes.size);
   let next = options.from ?? 0;
   /**
-   * When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it
-   * is served.
+   * When the subscription lost its last learner; undefined while it has one. The time of the last message would not do,
+   * because an idle log sends nothing.
    */
   let lostAt = (options.failFast ? -Infinity : realClock.now()) as number | undefined;
   const onServed = (): void => {
@@ -82,7 +83,7 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
         onServed();
         for (const entry of message.entries) {
           if (aborted(signal)) return;
-          // Only a faulty learner would repeat earlier entries. The reader must not be affected.
+          // Only a faulty learner would repeat earlier entries, but hide them from the reader all the same.
           if (entry.slot < next) continue;
           next = entry.slot + 1;
           yield readEntry(entry);
@@ -98,8 +99,8 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       const isNobodyThere = failures.isNobodyThere && realClock.now() - lostAt > options.timeoutMs;
       const isOver =
         isOtherCluster(last) || !failures.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
-      // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin
-      // there.
+      // A stopped log or a different cluster ends this subscription. Still record the failure, so that the reader's
+      // next subscription starts at another learner.
       if (!isOver || last.reason === 'log-stopped' || isOtherCluster(last)) routes.failed('', connection, last);
       if (isOver) throw isOtherCluster(last) && next > 0 ? withRestoreAdvice(last, next) : last;
       pauses.failed(last);
@@ -110,13 +111,16 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
   }
 }
 
-/** The pauses between attempts that bring nothing. They grow, and the reader hears of the cause if it lasts. */
+/**
+ * The growing pauses between failed attempts of a subscription. If the failures last, it calls `onWaiting` once with
+ * the cause.
+ */
 export class Pauses {
   readonly #onWaiting: SubscribeOptions['onWaiting'];
   readonly #clock: Pick<Clock, 'now'>;
   readonly #backoff: Backoff;
   #openedAt = Infinity;
-  /** When to tell the reader; undefined while it is served, Infinity once it knows. */
+  /** When to call `onWaiting`. It is undefined while the subscription is served, and Infinity after the call. */
   #notifyAt: number | undefined;
 
   constructor(
@@ -147,7 +151,7 @@ export class Pauses {
     this.#onWaiting?.(error);
   }
 
-  /** Milliseconds. */
+  /** Returns the next pause in milliseconds. */
   next(): number {
     this.#endAttempt();
     return this.#backoff.next();
@@ -159,7 +163,7 @@ export class Pauses {
   }
 }
 
-/** The refusal of another cluster, with what it means for a reader. */
+/** Adds a warning to the error for a different cluster: the slots already read may hold other values there. */
 function withRestoreAdvice(error: ClientError, next: number): ClientError {
   const advice = `Slots below ${next} may hold other values at ${error.address}: after a restore, subscribe at the latest from the end of the log that it printed`;
   return error.with({ message: `${error.message}. ${advice}`, outcome: 'none' });
@@ -171,7 +175,8 @@ function open(
   from: number,
 ): ClientReadableStream<SubscribeResponse> {
   const { header, log, all, signal, routes } = options;
-  // With this header, a learner that is partitioned from the acceptors sends its subscribers on.
+  // With this header, a learner that is partitioned from the acceptors ends the subscription, so that it moves to
+  // another learner.
   const headers = routes.size > 1 ? { hasleader: 'true' } : {};
   const stream = connection.serverStream(
     LearnerServiceService.subscribe,
@@ -183,7 +188,8 @@ function open(
   };
   signal?.addEventListener('abort', cancel, { once: true });
   stream.once('close', () => signal?.removeEventListener('abort', cancel));
-  // The loop gets its error. One that follows our own cancellation, after the loop has ended, must not end the process.
+  // The reading loop gets stream errors by itself. This listener keeps the error from our own `cancel`, after the loop
+  // has ended, from crashing the process.
   stream.on('error', () => undefined);
   return stream;
 }

@@ -11,7 +11,7 @@ import type { MemberRole } from '../rpc/membership.ts';
 export interface TlsFiles {
   /** The authorities that sign the certificates of members. Default: those that Node knows. */
   readonly ca?: string;
-  /** The certificate that shows who this program is. Default: it shows none. */
+  /** The certificate with which this program identifies itself. Default: none. */
   readonly cert?: string;
   /** The private key of that certificate. */
   readonly key?: string;
@@ -22,14 +22,14 @@ type Secure = (role: MemberRole | undefined) => Secured;
 const opened = new Map<string, Secure>();
 
 /**
- * For connections with these files to a member of this role (default: of any); undefined without TLS. Throws
- * FAILED_PRECONDITION if the files cannot be used.
+ * Returns the TLS credentials for connections to a member of this role (default: any role), or undefined without TLS.
+ * Throws FAILED_PRECONDITION if the files cannot be used.
  */
 export function securedBy(files: TlsFiles | undefined, role?: MemberRole): Secured | undefined {
   if (files === undefined) return undefined;
   const name = JSON.stringify([files.ca, files.cert, files.key]);
   let secure = opened.get(name);
-  // Connections of one program with the same files share what is read from them.
+  // All connections that use the same files share one loaded copy of the certificates.
   if (secure === undefined) opened.set(name, (secure = open(files)));
   return secure(role);
 }
@@ -60,9 +60,9 @@ function open(files: TlsFiles): Secure {
 }
 
 /**
- * A member of the cluster that this program's `own` certificate is for is right wherever it runs; others must have the
- * name or the address of the host that was called. A member with such an id does not pass for another role than the one
- * called, even on the same host.
+ * Verifies a server's certificate, and returns the error if there is one. A member of the same cluster as this
+ * program's `own` certificate is accepted on any host. Any other server must have the name or address of the called
+ * host in its certificate. A certificate with the SPIFFE id of another role is always rejected, even on the right host.
  */
 export function checkCertificate(
   shown: PeerCertificate,
@@ -74,7 +74,8 @@ export function checkCertificate(
     /URI:spiffe:\/\/([a-z0-9._-]+)\/(acceptor|proposer|learner)(?:\/\d+)?(?:, |$)/.exec(names) ?? [];
   if (role !== undefined && called.role !== undefined && role !== called.role)
     return new Error(`the certificate there is for the role ${role}, not ${called.role}: check the address`);
-  // With another `tls.id`, the trust domain is not the cluster, and anybody may have an id that looks like a member's.
+  // Trust the domain only if our own id has Synod's default form. With a custom `tls.id`, the trust domain is not the
+  // cluster, and anybody in it may have an id that looks like a member's.
   const [, cluster] =
     /URI:spiffe:\/\/([a-z0-9._-]+)\/(?:operator|client|reader|acceptor|proposer|learner)(?:\/[^/,]+)?(?:, |$)/.exec(
       own,

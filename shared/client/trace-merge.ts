@@ -1,6 +1,6 @@
 /**
- * Merges the events of several roles into one order. The events of each role keep their order, and no message is
- * received before it was sent, whatever the clocks of the machines say. Otherwise, events are ordered by time.
+ * Merges the events of several members into one order. The events of each member keep their order, and no message is
+ * received before it was sent, even if the machines' clocks disagree. Apart from that, events are ordered by time.
  */
 import { Fifo } from '../base/fifo.ts';
 import type { Ballot } from '../paxos/ballot.ts';
@@ -19,7 +19,7 @@ interface Waiting {
   readonly sends: string | undefined;
 }
 
-/** Limit for sent messages that are kept. The receipt of an older one is ordered by time alone. */
+/** The maximum number of send events that are remembered. The receipt of an older message is ordered by time alone. */
 const SENT_MAX = 200_000;
 
 export class TraceMerger {
@@ -27,16 +27,16 @@ export class TraceMerger {
   readonly #sentMax: number;
   readonly #queues = new Map<string, Fifo<Waiting>>();
   /**
-   * Messages whose sending was returned, with that event, and messages whose sending is still queued, with their
-   * number.
+   * Send events by message key. `#sent` has those that `take` has already returned, and `#pending` counts those that
+   * are still queued.
    */
   readonly #sent = new Map<string, Traced>();
   readonly #pending = new Map<string, number>();
   #length = 0;
 
   /**
-   * An event is returned after `settleMs`: by then, earlier events of other roles have arrived. `sentMax`: sent
-   * messages that are kept.
+   * Each event is held for `settleMs`, so that earlier events of other members can arrive. `sentMax` limits the
+   * remembered send events.
    */
   constructor(settleMs: number, sentMax = SENT_MAX) {
     this.#sentMax = sentMax;
@@ -48,7 +48,10 @@ export class TraceMerger {
     return this.#length;
   }
 
-  /** Adds an event, in order for each member. `now`: milliseconds of any monotonic clock. */
+  /**
+   * Queues an event. The events of each member must be pushed in order. `now` is in milliseconds of any monotonic
+   * clock.
+   */
   push(event: Traced, now: number): void {
     const name = memberName(event.member);
     let queue = this.#queues.get(name);
@@ -59,7 +62,7 @@ export class TraceMerger {
     this.#length++;
   }
 
-  /** Returns events that have settled, or all events if `now` is Infinity. */
+  /** Yields the events that have been held for `settleMs`, or all events if `now` is Infinity. */
   *take(now: number): IterableIterator<Traced> {
     for (;;) {
       const earliest = this.#earliest();
@@ -74,7 +77,7 @@ export class TraceMerger {
     }
   }
 
-  /** The sending of a received message: the last matching one that was returned. */
+  /** Finds the send event for a received message: the latest matching one that `take` has returned. */
   sendingOf(event: Traced): Traced | undefined {
     if (event.kind !== 'received') return undefined;
     const one = this.#sent.get(messageKey(event, event.peer, event.member));
@@ -109,8 +112,8 @@ export class TraceMerger {
   }
 
   /**
-   * The queue whose first event comes next: that of the sender, if this one begins with a message whose sending is
-   * still queued.
+   * Returns the queue whose first event must come next. That is `queue`, unless it begins with the receipt of a message
+   * whose send event is still queued. Then it is the sender's queue, and so on.
    */
   #before(queue: Fifo<Waiting>): Fifo<Waiting> {
     const seen = new Set([queue]);
@@ -127,19 +130,19 @@ export class TraceMerger {
   }
 }
 
-/** `acceptor 1`, or `acceptors` if the id stands for all of them. */
+/** Formats a member as `acceptor 1`, or as `acceptors` for the id 0, which stands for all of them. */
 export function memberName({ role, id }: TraceMember): string {
   return id === 0 ? `${role}s` : `${role} ${id}`;
 }
 
-/** `a1`, or `a*` if the id stands for all acceptors. */
+/** Formats a member as `a1`, or as `a*` for the id 0, which stands for all acceptors. */
 export function memberShort({ role, id }: TraceMember): string {
   return `${role.slice(0, 1)}${id === 0 ? '*' : String(id)}`;
 }
 
 /**
- * The fields that the sending and the receipt of a message share. Receivers join neighbouring ranges, but the last slot
- * stays.
+ * Builds a key from the fields that a message's send and receive events share. It uses the end of the slot range,
+ * because receivers merge adjacent ranges, which changes only the start.
  */
 function messageKey(event: Traced & { kind: 'sent' | 'received' }, from: TraceMember, to: TraceMember): string {
   const { message, log, ballot, first, count, number } = event;

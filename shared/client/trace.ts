@@ -26,7 +26,7 @@ export { memberName, memberShort, TraceMerger } from './trace-merge.ts';
 export type { Traced } from './trace-merge.ts';
 export type { ProposalId, TracedVotes, TraceEvent, TraceKind, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
 
-/** Time limit for a connection where the lookup of the name is slow. Milliseconds. */
+/** The time limit for connecting, in milliseconds, if looking up the name is slow. */
 const LOOK_UP_MS_MAX = 30_000;
 
 export interface TraceOptions {
@@ -34,17 +34,20 @@ export interface TraceOptions {
   readonly log?: string;
   /** Only events of this proposal, including phase 1 of its log. */
   readonly proposal?: ProposalId;
-  /** Limit for events that wait at a role for this follower; more are dropped. Default 16,384, at most 262,144. */
+  /**
+   * The maximum number of events that a member queues for this follower; more are dropped. Default 16,384, at most
+   * 262,144.
+   */
   readonly queueEvents?: number;
   /** Include the first 64 bytes of values. Default false. */
   readonly values?: boolean;
   /** Include heartbeats, watermarks and internal logs. Default false. */
   readonly idle?: boolean;
-  /** Include the logs of stores, also without `idle`. Default false. */
+  /** Include the logs of stores, even without `idle`. Default false. */
   readonly stores?: boolean;
   /** The cluster id. Members of another cluster refuse the call. Default: not checked. */
   readonly cluster?: string;
-  /** As for `connect`. */
+  /** The TLS files, as for `connect`. */
   readonly tls?: TlsFiles | undefined;
   /** Ends the trace. */
   readonly signal?: AbortSignal;
@@ -65,8 +68,9 @@ const TRACE: Kinds<TraceOptions> = {
 const ROLES = [undefined, 'proposer', 'acceptor', 'learner'] as const;
 
 /**
- * Follows the role at `address` until the signal is aborted or its stream ends; then the iteration throws the
- * ClientError that ended it. Iterate it once. A slow reader makes the role drop events, never wait.
+ * Streams the trace events of the member at `address` until the signal is aborted. If the stream ends otherwise, the
+ * iteration throws a ClientError. Iterate it only once. If the reader is slow, the member drops events instead of
+ * waiting.
  */
 export function followTrace(address: string, options: TraceOptions = {}): TraceFollower {
   if (typeof address !== 'string') throw new TypeError('followTrace takes the address of a role, HOST:PORT');
@@ -74,11 +78,11 @@ export function followTrace(address: string, options: TraceOptions = {}): TraceF
   return new TraceFollower(address, options);
 }
 
-/** A followed role, from the moment when it answered. */
+/** The trace events of one member, from the moment when it answers. */
 export class TraceFollower implements AsyncIterable<Traced> {
   /**
-   * Resolves with the identity of the role. Rejects with a ClientError if it does not answer or refuses. No later event
-   * is missed.
+   * Resolves with the member's role and id, after which every event is captured. Rejects with a ClientError if the
+   * member does not answer or refuses.
    */
   readonly ready: Promise<TraceMember>;
   readonly #stream: AsyncGenerator<TraceServiceFollowResponse, void, undefined>;
@@ -111,7 +115,8 @@ export class TraceFollower implements AsyncIterable<Traced> {
       stores,
       proposal: proposal === undefined ? undefined : writeProposal(proposal),
     });
-    // The iteration gets its error. One that follows our own cancellation must not end the process.
+    // The iteration gets stream errors by itself. This listener keeps the error from our own `cancel` from crashing the
+    // process.
     stream.on('error', () => undefined);
     this.#signal = signal;
     const cancel = (): void => {
@@ -134,7 +139,7 @@ export class TraceFollower implements AsyncIterable<Traced> {
       throw new ClientError('UNAVAILABLE', `${address} ended the trace before it began`, 'none', { address });
     });
     this.ready = this.#first.then(memberOf);
-    // The iteration reports this as well.
+    // Close the connection if the start fails. The error is not lost, because the iteration throws it too.
     this.ready.catch(this.#close);
   }
 
@@ -147,8 +152,8 @@ export class TraceFollower implements AsyncIterable<Traced> {
     try {
       const first = await this.#first;
       const member = memberOf(first);
-      // One clock difference for the whole stream: if the wall clock is adjusted, the order of a role's events must not
-      // change.
+      // Compute the offset to the wall clock once per stream, so that adjusting the wall clock cannot reorder a
+      // member's events.
       const offsetMs = (first.wallUs - first.timeUs) / 1_000;
       for (let response: TraceServiceFollowResponse | undefined = first; response !== undefined;) {
         this.#dropped = response.dropped;
@@ -176,40 +181,40 @@ function memberOf({ role, id }: TraceServiceFollowResponse): TraceMember {
 }
 
 export interface MergeOptions extends TraceOptions {
-  /** How long events wait for earlier events of other roles. Milliseconds, default 150. */
+  /** How long an event is held, so that earlier events of other members can arrive. Milliseconds, default 150. */
   readonly settleMs?: number;
-  /** Called when a role is followed or lost, and why. Lost roles are tried again. */
+  /** Called when a member's trace starts or is lost, with the reason. Lost members are retried. */
   readonly onChange?: (change: TraceChange) => void;
 }
 
 export interface TraceChange {
   readonly address: string;
-  /** Undefined if the role was never reached. */
+  /** Undefined if the member was never reached. */
   readonly member: TraceMember | undefined;
   readonly change: 'followed' | 'lost';
   readonly why: string;
 }
 
-/** Where an event stands among those of its process. */
+/** The position of an event in the sequence of its process, used to detect duplicates. */
 interface Position {
   readonly follower: TraceFollower;
-  /** When the monotonic clock of that process began, by the wall clock. */
+  /** The wall-clock time at which that process's monotonic clock started, which identifies the process. */
   readonly originMs: number;
   readonly atMs: number;
-  /** Counts the events before it with the same time. */
+  /** The number of earlier events with the same `atMs`. */
   readonly nth: number;
 }
 
 const MERGE: Kinds<MergeOptions> = { ...TRACE, settleMs: COUNT, onChange: CALLBACK };
 
 export const SETTLE_MS = 150;
-/** Limit for events that wait here. Beyond it, the roles are not read, and drop events. */
+/** The maximum number of events queued for merging. Beyond it, reading pauses, and the members drop events. */
 const WAITING_MAX = 50_000;
 
 /**
- * Follows all addresses and returns their events in one order: those of each role in their own order, and no message
- * received before it was sent. A lost role is followed again when it is back. Ends when the signal is aborted or the
- * loop is left. Iterate it once.
+ * Follows all addresses, and returns their events in one order: each member's events keep their order, and no message
+ * is received before it was sent. A lost member is followed again when it is back. The trace ends when the signal is
+ * aborted or the loop is left. Iterate it only once.
  */
 export function mergeTraces(addresses: readonly string[], options: MergeOptions = {}): MergedTrace {
   if (!Array.isArray(addresses)) throw new TypeError('mergeTraces takes an array of addresses, HOST:PORT each');
@@ -220,24 +225,24 @@ export function mergeTraces(addresses: readonly string[], options: MergeOptions 
 /** The events of several roles in one order. */
 export class MergedTrace implements AsyncIterable<Traced> {
   /**
-   * Resolves with the followed roles once each address has answered or failed; rejects if none answers. No later event
-   * of these roles is missed.
+   * Resolves with the followed members once every address has answered or failed, after which all their events are
+   * captured. Rejects if no address answers.
    */
   readonly ready: Promise<readonly TraceMember[]>;
   readonly #options: MergeOptions;
   readonly #merger: TraceMerger;
   readonly #stop = new AbortController();
   readonly #dropped = new Map<string, () => number>();
-  /** Of the last event that was taken of each member, by its name. */
+  /** The position of the last accepted event of each member, by member name. */
   readonly #taken = new Map<string, Position>();
   #droppedBefore = 0;
   #failure: ClientError | undefined;
-  /** Followers that wait because too many events do. */
+  /** The followers that are paused because the merge queue is full. */
   readonly #paused = new Waiters();
 
   constructor(addresses: readonly string[], options: MergeOptions) {
     this.#options = options;
-    // Every followed role listens to it.
+    // Every follower adds a listener to this signal, so turn off Node's warning about many listeners.
     setMaxListeners(0, this.#stop.signal);
     this.#merger = new TraceMerger(options.settleMs ?? SETTLE_MS);
     options.signal?.addEventListener('abort', this.#end, { once: true });
@@ -270,7 +275,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
     return sum;
   }
 
-  /** The sending of a message whose receipt was returned by this trace, if it was seen. */
+  /** Finds the send event for a receive event that this trace has returned, if it was captured. */
   sendingOf(received: Traced): Traced | undefined {
     return this.#merger.sendingOf(received);
   }
@@ -296,7 +301,10 @@ export class MergedTrace implements AsyncIterable<Traced> {
     this.#paused.wakeAll();
   };
 
-  /** Follows one address for the duration of the trace. A permanent refusal is reported once and ends it. */
+  /**
+   * Follows one address, and reconnects until the trace ends. A permanent refusal is reported once, and stops following
+   * this address.
+   */
   async #follow(
     address: string,
     onFirst: (member: TraceMember) => void,
@@ -342,7 +350,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
     onFailed(new ClientError('CANCELLED', 'the trace was ended', 'none', { address }));
   }
 
-  /** False if the event has come from another address of the same process already. */
+  /** Returns false for a duplicate: an event that has already arrived through another address of the same process. */
   #isNew(member: TraceMember, at: Position): boolean {
     const name = memberName(member);
     const taken = this.#taken.get(name) ?? at;

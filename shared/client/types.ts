@@ -18,25 +18,27 @@ export interface ClientOptions {
   /** `host:port` of learners. One is enough. */
   readonly learners?: readonly string[];
   /**
-   * `host:port` at which learners serve the store (their `etcd.listen`). One is enough; give all to go on when one
-   * fails.
+   * `host:port` at which learners serve the store (their `etcd.listen`). One is enough; give all of them for failover.
    */
   readonly stores?: readonly string[];
-  /** The user as whom the client logs in to a store that has users. Default: nobody, or the user of the certificate. */
+  /** The login for a store with authentication. Default: no user, or the user that the client certificate names. */
   readonly user?: { readonly name: string; readonly password: string } | undefined;
   /**
    * The cluster id. Proposers and learners of another cluster refuse the call. It is not checked for the store, but a
-   * client stays with the first store that answers. Default: the id of the first proposer or learner that answers;
-   * after a restore, connect again.
+   * client stays with the first store that answers. Default: the id of the first proposer or learner that answers, so
+   * create a new client after a restore.
    */
   readonly cluster?: string;
   /** Time limit for a call with all its attempts, unless the call sets one. Milliseconds, default 5,000. */
   readonly timeoutMs?: number;
-  /** The name of that setting in errors, for programs whose users know it by another name. Default `timeoutMs`. */
+  /**
+   * The name of `timeoutMs` in error messages, for programs whose users know it by another name. Default `timeoutMs`.
+   */
   readonly timeoutName?: string;
   /**
-   * Time limit for one attempt before another proposer or learner is tried. It doubles, up to three times, once all of
-   * them were too late. Values above 2 KiB get longer while they take longer. Milliseconds, default 2,000.
+   * Time limit for one attempt before another proposer or learner is tried. It doubles, up to three times, each time
+   * all of them have timed out. For values above 2 KiB, it grows with the time that recent such calls took.
+   * Milliseconds, default 2,000.
    */
   readonly attemptMs?: number;
   /** Give up as soon as every address refuses the connection, instead of trying until the deadline. Default false. */
@@ -48,8 +50,8 @@ export interface ClientOptions {
 }
 
 /**
- * Items for one `for await` loop. Nothing is sent before the loop begins. It ends without an error by `break`, by the
- * signal of its options, and when it is disposed of (`await using`). It throws CANCELLED when the client is closed.
+ * Items for one `for await` loop. Nothing is sent before the loop begins. `break`, the signal in its options and
+ * disposal (`await using`) end the stream without an error. It throws CANCELLED when the client is closed.
  */
 export interface Stream<T> extends AsyncIterable<T>, AsyncDisposable {
   /**
@@ -63,18 +65,18 @@ export interface Stream<T> extends AsyncIterable<T>, AsyncDisposable {
    * ```
    */
   next(): Promise<IteratorResult<T, void>>;
-  /** Ends the stream, also while `next` waits. */
+  /** Ends the stream, even while `next` is waiting. */
   return(): Promise<IteratorResult<T, void>>;
 }
 
 /**
- * A whole number that all clients share, from −(2^53 − 1) to 2^53 − 1. It is 0 at first. `synodctl counter` shows the
- * same.
+ * An integer that all clients share, from −(2^53 − 1) to 2^53 − 1. It starts at 0. `synodctl counter` works on the same
+ * counters.
  */
 export interface Counter {
   /**
-   * Adds a whole number, by default 1, and resolves with the new value. It is added once, also if the leader dies
-   * meanwhile. If the learner dies before it answers, the call rejects with outcome unknown: the number was added once
+   * Adds an integer, by default 1, and resolves with the new value. It is added once, even if the leader dies during
+   * the call. If the learner dies before it answers, the call rejects with outcome unknown: the number was added once
    * or not at all.
    *
    * @example
@@ -98,7 +100,7 @@ export interface Counter {
 
 /** The options that every call takes. */
 export interface CallOptions {
-  /** Time limit for the call with all its attempts. Milliseconds. Default: that of the client. */
+  /** Time limit for the call with all its attempts. Milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
   /** Cancels the call. The outcome of a proposal or a write is then unknown, unless it was not sent yet. */
   readonly signal?: AbortSignal;
@@ -107,8 +109,9 @@ export interface CallOptions {
 /** The options of a write that can have a request id. */
 export interface RequestOptions extends CallOptions {
   /**
-   * Up to 256 bytes, such as a UUID. For at least five minutes, calls with this id take effect once and get the same
-   * answer, from any client. The same id with another value is refused. The call is retried for at most four minutes.
+   * An idempotency key of up to 256 bytes, such as a UUID. For at least five minutes, all calls with this id, from any
+   * client, take effect once and get the same answer. The same id with another value is refused. The call is retried
+   * for at most four minutes.
    */
   readonly requestId?: string | undefined;
 }
@@ -126,10 +129,10 @@ export interface DecideOptions extends ProgressOptions {
 export type Path = 'fast' | 'recovered' | 'classic';
 
 /**
- * The progress of a proposal. It is `forwarded` to the proposer `to`; an `acceptor` has `promised` the ballot at which
- * it is proposed, or has `accepted` it, which is its vote; it is `chosen`; or `untold`: no more is reported, because
- * too many proposals are followed or this client reads too slowly. Progress is only informative: an event may be
- * repeated or missing. The answer decides.
+ * A progress event of a proposal. `forwarded`: it was passed to the proposer `to`. `promised`: an `acceptor` has
+ * promised its ballot. `accepted`: an `acceptor` has voted for it. `chosen`: it is decided. `untold`: no more events
+ * follow, because too many proposals are being followed or this client reads too slowly. Events may be repeated or
+ * missing, so rely only on the call's result.
  */
 export type Progress =
   | Told
@@ -140,7 +143,7 @@ export type Progress =
       readonly leader: number | undefined;
     };
 
-/** The options of calls that can tell the progress of their proposal. */
+/** The options of calls that can report the progress of their proposal. */
 export interface ProgressOptions extends CallOptions {
   /**
    * Called with the progress of the proposal until it is answered. Each event costs a message, so pass it only if you
@@ -166,16 +169,16 @@ export interface Proposed {
   readonly log: string;
   /** Identifies the proposal in traces and in the history of proposers. */
   readonly id: ProposalId;
-  /** Its place in the log, counted from 0. */
+  /** The proposal's position in the log, counted from 0. */
   readonly slot: number;
   /**
-   * Undefined if the answer came from a learner: the proposal was a retry, and its first attempt had been chosen
-   * already.
+   * The ballot at which the value was chosen. Undefined if the answer came from a learner, because the proposal was a
+   * retry and its first attempt had already been chosen.
    */
   readonly ballot: Ballot | undefined;
   /** The proposer that led the log. */
   readonly leader: number | undefined;
-  /** Only for FAST proposals. */
+  /** How the value was chosen; set only for FAST proposals. */
   readonly path?: Path | undefined;
   /**
    * For a decree: the number of ballots that the proposer tried. For FAST in a log: how often the value was sent.
@@ -202,21 +205,21 @@ export type EntryEffect = 'applied' | 'duplicate' | 'refused' | 'none';
 
 /** One slot of a log. */
 export interface Entry {
-  /** Its place in the log, counted from 0. Slots without a proposal leave gaps, unless `all` is set. */
+  /** The entry's position in the log, counted from 0. Slots without a proposal leave gaps, unless `all` is set. */
   readonly slot: number;
   /** What the slot holds. */
   readonly kind: EntryKind;
-  /** Whether it took effect. */
+  /** Whether the value took effect. */
   readonly effect: EntryEffect;
   /** The value as it was proposed. */
   readonly value: Uint8Array;
   /** The value as UTF-8. It is decoded when you ask for it. */
   readonly text: string;
-  /** The ballot at which it was chosen, if the learner knows it. */
+  /** The ballot at which the value was chosen, if the learner knows it. */
   readonly ballot: Ballot | undefined;
   /** The id of the client that proposed it: 32 hex digits; empty for a no-op. */
   readonly client: string;
-  /** The session of that client. */
+  /** The session in which that client proposed the value. */
   readonly session: number;
   /** The number of the proposal in its session. */
   readonly sequence: number;
@@ -238,9 +241,9 @@ export interface ReadOptions extends CallOptions {
 
 /** The answer to `read`. */
 export interface Page {
-  /** In the order of their slots. */
+  /** The entries, in the order of their slots. */
   readonly entries: readonly Entry[];
-  /** Continue reading here. Equal to `applied` at the end. */
+  /** The slot from which to continue reading. It equals `applied` at the end of the log. */
   readonly next: number;
   /** The learner has applied all slots below this one. */
   readonly applied: number;
@@ -251,15 +254,15 @@ export interface Page {
 /** The options of `ask`. */
 export interface AskOptions extends CallOptions {
   /**
-   * The answer includes every command that was answered before this call (R13). Default true. The first question after
-   * a learner's start is always linearizable, so it needs a quorum.
+   * The answer reflects every command that completed before this call (R13). Default true. The first query after a
+   * learner's start is always linearizable, so it needs a quorum.
    */
   readonly linearizable?: boolean;
 }
 
-/** What a command led to. */
+/** The result of `execute`. */
 export interface Executed {
-  /** Where it took effect in the log of its state machine. */
+  /** The slot of the command in the log of its state machine. */
   readonly slot: number;
   /** What the state machine answered. */
   readonly result: Uint8Array;
@@ -267,13 +270,13 @@ export interface Executed {
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions {
-  /** The first slot. Default 0. In a restored cluster, one beyond the end of the log is OUT_OF_RANGE. */
+  /** The first slot. Default 0. In a restored cluster, a slot beyond the end of the log gives OUT_OF_RANGE. */
   readonly from?: number;
   /** Include no-ops, duplicates and session openings. Default false. */
   readonly all?: boolean;
   /**
-   * Called with the reason when attempts have failed for 5 s, once per outage; one at a learner that hangs takes 11 s
-   * to fail. It goes on trying. Must not throw.
+   * Called with the error, once per outage, when attempts have been failing for 5 s. An attempt at a learner that hangs
+   * takes 11 s to fail. The subscription keeps trying. Must not throw.
    */
   readonly onWaiting?: (error: ClientError) => void;
   /** Ends the subscription. */
@@ -282,16 +285,16 @@ export interface SubscribeOptions {
 
 /** The options of `proposeStream`. */
 export interface ProposeStreamOptions {
-  /** Called with every answer, in ranges, as they arrive. Must not throw. */
+  /** Called with the answers as they arrive, each for a range of proposals. Must not throw. */
   readonly onAnswer?: (answer: StreamAnswer) => void;
   /**
-   * Called with the progress of each proposal, by sequence, before its answer; sequence 0 means some of them. Must not
-   * throw. Costs some messages per proposal.
+   * Called with the sequence number and the progress of each proposal, before its answer. Sequence 0 means that the
+   * event concerns several proposals. Must not throw. It costs some messages per proposal.
    */
   readonly onProgress?: (sequence: number, progress: Told) => void;
   /**
-   * Limit for proposals in flight, which stay in memory until they are answered. Default, and at most, the window of
-   * the session: 1,024.
+   * The maximum number of proposals in flight, which stay in memory until they are answered. The default and upper
+   * limit is the session's window of 1,024.
    */
   readonly inFlightMax?: number;
   /**

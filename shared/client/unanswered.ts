@@ -1,11 +1,13 @@
-/** The proposals of a stream that have no answer yet, by their sequence numbers. */
+/**
+ * Keeps the proposals of a stream that have no answer yet, by sequence number, and builds the messages that send them.
+ */
 import { LIMITS } from '../base/limits.ts';
 import type { Proposals } from '../wire/gen/synod/v1/proposer.ts';
 import type { ClientError } from './errors.ts';
 import type { ProposalId, Proposed, StreamAnswer } from './types.ts';
 import { WINDOW_BYTES } from './window.ts';
 
-/** A message of proposals is complete with this many values or bytes. */
+/** The maximum number of values, and of their bytes, in one message. A single value may be larger. */
 const MESSAGE_VALUES = 500;
 const MESSAGE_BYTES = 256 * 1024;
 
@@ -13,12 +15,12 @@ const MESSAGE_BYTES = 256 * 1024;
 export interface Waiter {
   readonly resolve: (answer: Proposed) => void;
   readonly reject: (error: ClientError) => void;
-  /** Ends the caller's time limit. */
+  /** Cancels the timer of the caller's time limit. */
   readonly cancel: (() => void) | undefined;
 }
 
 export class Unanswered {
-  /** By sequence modulo the length. */
+  /** A ring buffer of the values, indexed by sequence number modulo its length. */
   readonly #values: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(LIMITS.sessionWindow).fill(
     undefined,
   );
@@ -27,23 +29,26 @@ export class Unanswered {
   #floor = 0;
   #length = 0;
   #sent = 0;
-  /** Of the values up to `sent`. */
+  /** The total size of the unanswered values with sequence numbers up to `sent`. */
   #sentBytes = 0;
   /** Sequence numbers to send again on the current stream. */
   readonly #again = new Set<number>();
-  /** The first refusal of a value that nobody waits for, with an outcome that covers all `count` of them. */
+  /**
+   * Summarizes the refused values that no caller waits for: the first one, their count, and the first error with an
+   * outcome that covers them all.
+   */
   #refused: { readonly first: number; readonly count: number; readonly error: ClientError } | undefined;
 
   get length(): number {
     return this.#length;
   }
 
-  /** The number of the next proposal. */
+  /** The sequence number of the next proposal. */
   get next(): number {
     return this.#next;
   }
 
-  /** This one and all before it are answered. */
+  /** All proposals up to and including this sequence number are answered. */
   get floor(): number {
     return this.#floor;
   }
@@ -60,37 +65,43 @@ export class Unanswered {
     return sequence;
   }
 
-  /** Undefined once it is answered. */
+  /** Returns the value of a proposal, or undefined once the proposal is answered. */
   valueOf(sequence: number): Uint8Array | undefined {
     return sequence > this.#floor ? this.#values[sequence % this.#values.length] : undefined;
   }
 
-  /** The numbers that were sent and have no answer, without those in `except`. */
+  /** Returns the sequence numbers that were sent and have no answer, except those in `except`. */
   inFlight(except: ReadonlySet<number>): number[] {
     const all = Array.from({ length: Math.max(0, this.#sent - this.#floor) }, (_, at) => this.#floor + 1 + at);
     return all.filter((each) => this.valueOf(each) !== undefined && !except.has(each));
   }
 
-  /** All that is in flight from this number on is sent again, in order. */
+  /** Marks every proposal in flight from `first` on for resending, in order. */
   resendFrom(first: number, except: ReadonlySet<number>): void {
     const again = this.inFlight(except).filter((sequence) => sequence >= first || this.#again.has(sequence));
     this.#again.clear();
     for (const sequence of again) this.#again.add(sequence);
   }
 
-  /** In a new session, nothing was sent yet. */
+  /** Marks all unanswered proposals as never sent, for the start of a new session. */
   unsend(): void {
     this.#sent = this.#floor;
     this.#sentBytes = 0;
     this.#again.clear();
   }
 
-  /** The next message: consecutive retries, or else new values below `end`, as far as the byte window allows. */
+  /**
+   * Builds the next message. Consecutive retries come first. If there are none, it takes new values with sequence
+   * numbers below `end`, as far as the byte window allows.
+   */
   take(end: number): Omit<Proposals, 'progress'> | undefined {
     const message = { firstSequence: 0, payloads: [] as Uint8Array[], acknowledged: this.#floor };
     const { payloads } = message;
     let bytes = 0;
-    /** False if the message is complete without this one. Those that have their answers are skipped. */
+    /**
+     * Adds a proposal to the message, or skips it if it is answered. Returns false if it does not fit or is not
+     * consecutive.
+     */
     const add = (sequence: number): boolean => {
       const value = this.valueOf(sequence);
       if (value === undefined) return true;
@@ -115,7 +126,7 @@ export class Unanswered {
     this.#waiters.set(sequence, waiter);
   }
 
-  /** Whoever waits for a proposal does so no longer. */
+  /** Detaches and returns the caller that waits for a proposal. The proposal itself stays. */
   leave(sequence: number): Waiter | undefined {
     const waiter = this.#waiters.get(sequence);
     this.#waiters.delete(sequence);
@@ -123,7 +134,7 @@ export class Unanswered {
     return waiter;
   }
 
-  /** The proposal is answered. Returns who waits for it. */
+  /** Removes an answered proposal, and returns the caller that waits for it. */
   remove(sequence: number): Waiter | undefined {
     if (sequence <= this.#sent) this.#sentBytes -= this.valueOf(sequence)?.length ?? 0;
     this.#values[sequence % this.#values.length] = undefined;
@@ -133,7 +144,7 @@ export class Unanswered {
     return this.leave(sequence);
   }
 
-  /** Removes the proposals of an answer, and tells those who wait for them. */
+  /** Removes the proposals of an answer, and resolves or rejects the callers that wait for them. */
   settle(answer: StreamAnswer, log: string, idOf: (sequence: number) => ProposalId): void {
     const end = answer.firstSequence + answer.count;
     for (let sequence = answer.firstSequence; sequence < end; sequence++) {
@@ -157,7 +168,7 @@ export class Unanswered {
     this.#refused = { first, count: count + 1, error: all };
   }
 
-  /** For a writer who does not wait for each value: throws if any was refused. */
+  /** Throws if a value was refused that no caller waited for. This is how `write` and `finish` report refusals. */
   throwIfRefused(): void {
     if (this.#refused === undefined) return;
     const { first, count, error } = this.#refused;
@@ -165,9 +176,12 @@ export class Unanswered {
     throw error.with({ message: `${which} refused: ${error.message}` });
   }
 
-  /** Visits the ranges of [first, first + count) without an answer. The others were answered on an earlier stream. */
+  /**
+   * Visits each run of unanswered proposals in [first, first + count). The others were already answered on an earlier
+   * stream.
+   */
   eachRun(first: number, count: number, visit: (from: number, length: number) => void): void {
-    // Both numbers may come from a server.
+    // Clamp the range: `first` and `count` may come from a server, and cannot be trusted.
     let from = Math.max(first, this.#floor + 1);
     const end = Math.min(first + count, this.#next);
     for (let at = from; at <= end; at++) {

@@ -1,25 +1,25 @@
-/** Waits before anything is sent. They end with the caller's time or signal, and with outcome none. */
+/** Helpers for waits that happen before a request is sent. A timeout or an abort rejects them with outcome none. */
 import { realClock } from '../process/clock.ts';
 import { ClientError, abortedError } from './errors.ts';
 
-/** What ends a wait early. */
+/** The signal and the timeout that can end a wait early. */
 export interface Limit {
   readonly signal?: AbortSignal | undefined;
-  /** Default: for ever. */
+  /** Default: no time limit. */
   readonly timeout?: { readonly ms: number; readonly error: () => Error } | undefined;
 }
 
-/** The time of a call is up. With more time, it might have succeeded. */
+/** The error of a call whose deadline has passed. With more time, the call might have succeeded. */
 export class OutOfTime extends ClientError {}
 
-/** The time and the signal of one call, for all its waits and attempts. */
+/** The deadline and the abort signal of one call, shared by all its waits and attempts. */
 export class Deadline {
   readonly signal: AbortSignal | undefined;
   readonly #ms: number;
   readonly #setting: string;
   #at: number;
 
-  /** `setting`: the caller's name for the time limit. */
+  /** `setting` is the name under which the user knows the time limit, for error messages. */
   constructor(ms: number, setting: string, signal?: AbortSignal) {
     this.signal = signal;
     this.#ms = ms;
@@ -27,7 +27,7 @@ export class Deadline {
     this.#at = realClock.now() + ms;
   }
 
-  /** At least 1. */
+  /** The remaining milliseconds, but at least 1. */
   get leftMs(): number {
     return Math.max(1, this.#at - realClock.now());
   }
@@ -36,19 +36,19 @@ export class Deadline {
     return realClock.now() >= this.#at;
   }
 
-  /** For errors: `5000 ms (timeoutMs)`. */
+  /** The time limit as error messages show it: `5000 ms (timeoutMs)`. */
   get text(): string {
     return `${Math.round(this.#ms)} ms (${this.#setting})`;
   }
 
-  /** For work that other calls depend on, too. */
+  /** Returns the same deadline without the signal, for shared work that one caller must not be able to cancel. */
   withoutSignal(): Deadline {
     const same = new Deadline(this.#ms, this.#setting);
     same.#at = this.#at;
     return same;
   }
 
-  /** The limit of one wait. `late` makes the message of its error from `text`. */
+  /** Returns the limit for one wait. `late` builds the timeout's error message from `text`. */
   limit(late: (text: string) => string): Limit {
     const error = (): Error => new OutOfTime('DEADLINE_EXCEEDED', late(this.text), 'none');
     return { signal: this.signal, timeout: { ms: this.leftMs, error } };
@@ -56,7 +56,8 @@ export class Deadline {
 }
 
 /**
- * Waits for a callback. `begin` returns a function that gives up, and is not called if the signal is aborted already.
+ * Waits until `begin` calls `done`. `begin` returns a function that withdraws its request, which runs on a timeout or
+ * an abort. If the signal is already aborted, `begin` is not called.
  */
 export function waitFor<T>({ signal, timeout }: Limit, begin: (done: (value: T) => void) => () => void): Promise<T> {
   if (signal?.aborted === true) return Promise.reject(abortedError('none'));
@@ -87,7 +88,7 @@ export function waitFor<T>({ signal, timeout }: Limit, begin: (done: (value: T) 
   });
 }
 
-/** Waits for work that goes on if the wait ends early. */
+/** Waits for `work` within a limit. If the wait ends early, the work is not cancelled. */
 export function within<T>(limit: Limit, work: () => Promise<T>): Promise<T> {
   const settled = waitFor<{ readonly result: Promise<T> }>(limit, (done) => {
     const result = work();
@@ -100,7 +101,7 @@ export function within<T>(limit: Limit, work: () => Promise<T>): Promise<T> {
   return settled.then(({ result }) => result);
 }
 
-/** Callers in the order of their arrival. One that gives up leaves nothing behind. */
+/** A first-in, first-out queue of waiting callers. A caller that times out or aborts is removed from it. */
 export class Waiters<T = void> {
   #waiting = new Set<(value: T) => void>();
 

@@ -1,6 +1,7 @@
 /**
- * The bytes that a client has under way to proposers. Calls share a connection evenly, so of hundreds of large values
- * that leave at once, none would arrive in time. Each call takes a permit, and logs are served round robin.
+ * Limits the bytes that a client has in flight to proposers. Calls share a connection evenly, so if hundreds of large
+ * values were sent at once, none would arrive in time. Each call takes a permit, and waiting logs are served round
+ * robin.
  */
 import { Budget } from '../base/budget.ts';
 import type { Permit } from '../base/budget.ts';
@@ -8,15 +9,22 @@ import { DEFAULT_TIMING, RoundTrip } from '../base/timing.ts';
 import { waitFor } from './waiting.ts';
 import type { Limit } from './waiting.ts';
 
-/** For all calls of a client together, and for each of its streams. More would only wait at the proposer. */
+/**
+ * The limit for all calls of a client together, and separately for each of its streams. More would only queue at the
+ * proposer.
+ */
 export const WINDOW_BYTES = 4 * 1024 * 1024;
-/** What the opening of a session counts as. Each may begin an election, and hundreds of those make one another late. */
+/**
+ * The bytes that opening a session is charged. Each opening may start an election, and hundreds of simultaneous
+ * elections make one another time out.
+ */
 export const OPENING_BYTES = WINDOW_BYTES / 64;
 
 const nothing = (): void => undefined;
 
 export class Window {
-  // A library writes no log, and no timer of it may keep its program alive.
+  // The budget gets a logger and a clock that do nothing: a library must not log, and its timers must not keep the
+  // process alive.
   readonly #budget = new Budget(
     'proposals',
     WINDOW_BYTES,
@@ -25,8 +33,8 @@ export class Window {
   );
 
   /**
-   * How long calls with a permit take. An attempt that is given up too early goes on in the cluster, and its retry sends
-   * the value once more: so each call gets the time that those before it needed.
+   * Measures how long calls with a permit take, so that each attempt gets as much time as recent calls needed. An
+   * attempt that is abandoned too early continues in the cluster, and its retry sends the large value again.
    */
   readonly roundTrip: RoundTrip;
 

@@ -1,4 +1,7 @@
-/** How synodctl and the console become operators of a cluster on this machine, where no certificate is given. */
+/**
+ * Finds the operator's credential for a cluster on this machine when no certificate is given: a secret, or the TLS
+ * files of a local cluster.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -20,11 +23,14 @@ export interface SecretOptions {
   readonly data?: string;
 }
 
-/** By address. */
+/** The secret to send to each address. */
 const secrets = new Map<string, string | undefined>();
 const source = (address: string): string | undefined => secrets.get(address);
 
-/** For a cluster that another user runs, or that `synodctl init` has made. Throws UsageError. */
+/**
+ * Returns the secret from `--secret`, `--data` or SYNOD_SECRET. It is needed for a cluster that another user runs, or
+ * that `synodctl init` has made. Throws UsageError.
+ */
 export function findSecret({ secret, data }: SecretOptions, env: Surroundings['env']): string | undefined {
   const given = secret ?? (data === undefined ? env['SYNOD_SECRET'] : readSecretFile(data));
   if (given === undefined || given === '') return undefined;
@@ -40,11 +46,14 @@ function readSecretFile(data: string): string {
   }
 }
 
-/** Has calls to these members show their secret, or returns the operator's files if they are a local cluster with TLS. */
+/**
+ * Registers the secret that calls to these members carry: that of the user's own local cluster, or else `given`. If
+ * that local cluster uses TLS, it returns the operator's TLS files.
+ */
 export function useClusterCredential({ places }: Endpoints, given: string | undefined): TlsFiles | undefined {
   const addresses = places.map(({ address }) => address);
   const own = findClusterAt(addresses, localClusters());
-  // Any program may listen on a port that only larger clusters use.
+  // Do not send the given secret to ports that only larger clusters use, because any program may be listening there.
   const likely = places.flatMap(({ role, id, address, isGuessed }) =>
     isGuessed === true && id > USUAL[role] ? [] : address,
   );
@@ -54,7 +63,7 @@ export function useClusterCredential({ places }: Endpoints, given: string | unde
   return own?.tls;
 }
 
-/** The same for the addresses of a store, which may also be those of an etcd. */
+/** Like `useClusterCredential`, for the addresses of a store, which may also be a real etcd. */
 export async function useStoreCredential(
   addresses: readonly string[],
   given: string | undefined,
@@ -71,7 +80,7 @@ export async function useStoreCredential(
 async function withAllStores(cluster: LocalCluster): Promise<LocalCluster> {
   const request = { header: clientHeader() };
   const asked = cluster.learners.map((at) =>
-    // How long a learner may take to name its stores.
+    // Ask each learner for the addresses of its stores, with a short time limit, and ignore those that fail.
     ask(cluster, 'learner', at, LearnerServiceService.status, request, 2 * DEFAULT_TIMING.tickMs).then(
       ({ stores }) => stores.flatMap(({ url }) => (url === '' ? [] : url.replace(/^https?:\/\//, ''))),
       () => [],

@@ -1,4 +1,7 @@
-/** Where the cluster is: named with --endpoints, by addresses or names that DNS knows, or a local one found by its port base. */
+/**
+ * Finds the members of a cluster: from the addresses or DNS names in `--endpoints`, or by probing the ports of a local
+ * cluster.
+ */
 import { ClientError } from '../client/index.ts';
 import { isAddress, locate, parsePortBase, splitEndpoint } from '../client/locate.ts';
 import type { Env, LocationFlags } from '../client/locate.ts';
@@ -19,14 +22,19 @@ export type { RoleName } from '../client/local-ports.ts';
 
 export interface Place {
   readonly role: RoleName;
-  /** Its place among those of its role; its id, where ids are counted from 1. */
+  /**
+   * The member's position among those of its role, counted from 1. It equals the member's id if the ids are numbered
+   * that way.
+   */
   readonly id: number;
   readonly address: string;
-  /** `host:port` by name, of a member that DNS lists. It outlasts `address`, which is that of a pod. */
+  /**
+   * The stable `host:port` name of a member found through DNS. `address` is the IP address of its pod, which changes.
+   */
   readonly lasting?: string;
-  /** False: known to be down. */
+  /** False if the member is known to be down. */
   readonly listening: boolean;
-  /** A port that not every local cluster uses, so another program may have it. */
+  /** True for a probed port that not every local cluster uses, so the listener there may be an unrelated program. */
   readonly isGuessed?: boolean;
 }
 
@@ -35,24 +43,26 @@ export interface EndpointOptions {
   readonly portBase?: string;
 }
 
-/** What a cluster is found by, besides flags. */
+/** The environment variables and network probes that are used to find a cluster. Tests replace them. */
 export interface Surroundings {
   readonly env: Env;
   /** Whether something listens on an address. */
   readonly listens: (address: string) => Promise<boolean>;
-  /** Asks a learner where it serves the default store. Default: whoever listens on that port is believed. */
+  /**
+   * Asks a learner where it serves the default store. Default: any listener on a store port is assumed to be the store.
+   */
   readonly storeUrlAt?: typeof storeUrlAt;
-  /** Asks DNS for members. Default: the servers of this machine, or SYNOD_DISCOVERY_SERVER. */
+  /** Looks members up in DNS. Default: it asks SYNOD_DISCOVERY_SERVER, or else this machine's DNS servers. */
   readonly lookup?: MemberLookup;
 }
 
 export class Endpoints {
   readonly places: readonly Place[];
-  /** For messages: where these addresses come from. */
+  /** Describes where these addresses come from, for messages. */
   readonly source: string;
-  /** Why no member of a role was found by its name. */
+  /** The error for each role whose DNS name gave no members. */
   readonly notFound: ReadonlyMap<RoleName, ClientError>;
-  /** Of a local cluster; undefined where the members were named. */
+  /** The port base of a local cluster; undefined if the members were listed explicitly. */
   readonly portBase: number | undefined;
 
   constructor(
@@ -77,8 +87,8 @@ export class Endpoints {
   }
 
   /**
-   * The addresses of a role that may answer. Throws UNAVAILABLE, with what to start, when there is none, and UsageError where the
-   * command line names none at all.
+   * Returns the addresses of a role that are not known to be down. If there are none, it throws UNAVAILABLE with a hint
+   * to start a cluster, or UsageError if the endpoints do not list the role at all.
    */
   reachable(role: RoleName): string[] {
     const all = this.of(role);
@@ -111,7 +121,10 @@ export async function findEndpoints(flags: LocationFlags, io: Surroundings, pati
   return findNamed(members.value, members.name, io, patienceMs);
 }
 
-/** `proposer=host:7201,learner=host:7301,acceptor=host:7101`; several of a role in the order of their ids. */
+/**
+ * Parses a list such as `proposer=host:7201,learner=host:7301,acceptor=host:7101`. Members of one role come in the
+ * order of their ids.
+ */
 export function parseEndpoints(given: string, name: string): Endpoints {
   const places: Place[] = [];
   for (const part of given.split(',')) {
@@ -121,14 +134,17 @@ export function parseEndpoints(given: string, name: string): Endpoints {
         `${name} must be a list such as proposer=127.0.0.1:7201,learner=127.0.0.1:7301, or of names that DNS knows, such as ` +
           `proposer=dns:synod-proposer:7201; ${JSON.stringify(part)} is neither ROLE=HOST:PORT nor ROLE=dns:HOST:PORT`,
       );
-    // The commands of a store read these themselves.
+    // A store is not a member. `findStore` reads these items.
     if (role === 'store') continue;
     places.push({ role, id: places.filter((each) => each.role === role).length + 1, address, listening: true });
   }
   return new Endpoints(places, name);
 }
 
-/** The same, where some roles are found by DNS: `learner=dns:synod-learner:7301`. DNS is asked now, once. */
+/**
+ * Like `parseEndpoints`, but a role may be given as a DNS name, such as `learner=dns:synod-learner:7301`, which is
+ * resolved once, now.
+ */
 async function findNamed(
   given: string,
   name: string,
@@ -157,7 +173,7 @@ async function findNamed(
       try {
         places.push(...(await lookUpMembers(role, service, lookup)));
       } catch (error) {
-        // The other roles may be there, and are all that some commands need.
+        // Only record the error: the other roles may resolve, and some commands need only those.
         if (!(error instanceof ClientError)) throw error;
         notFound.set(role, error);
       }
@@ -176,7 +192,8 @@ async function lookUpMembers(role: RoleName, service: DnsName, lookup: MemberLoo
       return [{ role, id, address, lasting, listening: true }];
     });
     if (places.length > 0) return places.sort((a, b) => a.id - b.id);
-    // The lookup does not tell a name without an address from one for which DNS was silent.
+    // Report this as "no answer": the lookup does not distinguish a name without an address from one for which DNS did
+    // not respond.
     throw new NoAnswer('UNAVAILABLE', `of ${found.length} names that DNS gives none has a number and an address`);
   } catch (error) {
     if (!(error instanceof SynodError)) throw error;
@@ -187,7 +204,10 @@ async function lookUpMembers(role: RoleName, service: DnsName, lookup: MemberLoo
   }
 }
 
-/** Without the search domain that DNS has added, as the settings and the scaler name a member. */
+/**
+ * Strips the search domain that DNS has appended, which gives the name that the settings and the scaler use for a
+ * member.
+ */
 function nameWithin({ host }: DnsName, target: string): string {
   const short = `${target.split('.')[0] ?? ''}.${host}`;
   return target.startsWith(`${short}.`) ? short : target;
@@ -202,12 +222,21 @@ function parseDnsServer(env: Surroundings['env']): HostPort | undefined {
   return server;
 }
 
-/** More closed ports in a row are not taken for members that are down: the open port above them may be another program's. */
+/**
+ * Up to this many consecutive closed ports below an open one count as members that are down. After a longer gap, the
+ * open port may belong to another program.
+ */
 const GAP_MAX = 3;
-/** So many run in every local cluster. The first acceptors also run after they were removed. */
+/**
+ * The minimum number of members of each role in any local cluster. The first acceptors keep running even after they are
+ * removed from the configuration.
+ */
 const FEWEST: Readonly<Record<RoleName, number>> = { acceptor: ACCEPTORS_MIN, proposer: 1, learner: 1 };
 
-/** A local cluster: whoever listens, and whoever should. */
+/**
+ * Probes the ports of a local cluster. The result has every port that is open, and the closed ports where a member is
+ * expected.
+ */
 async function probeLocal(base: number, io: Pick<Surroundings, 'listens'>): Promise<Endpoints> {
   const looked = await Promise.all(
     ROLES.flatMap((role) =>

@@ -1,4 +1,4 @@
-/** What the flags and the environment say about a store. */
+/** Builds the context of a store command from the flags and the environment. */
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
 import { locateStore } from '../../../shared/ops/locate.ts';
@@ -13,7 +13,7 @@ export interface StoreOptions extends CommonOptions {
   readonly user?: string | undefined;
 }
 
-/** What the commands of a store share. */
+/** The context that all store commands receive. */
 export interface StoreContext {
   readonly io: Io;
   readonly json: boolean;
@@ -24,7 +24,7 @@ export async function storeContextOf(options: StoreOptions, io: Io): Promise<Sto
   return { io, json: options.json ?? false, place: await placeOf(options, io) };
 }
 
-/** Makes one change to the store: see `changeBy`. */
+/** Makes one change to the store with a new client. `changeBy` describes how Ctrl-C is handled. */
 export function changeStore<T>({ io, place }: StoreContext, change: (client: StoreClient) => Promise<T>): Promise<T> {
   return withStore(place, (client) => changeBy(io, client, () => change(client)));
 }

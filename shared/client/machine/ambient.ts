@@ -1,4 +1,7 @@
-/** Finds code that reads a clock or draws a random number. Two runs in a row may well get the same time, so they cannot. */
+/**
+ * Traps commands that read a clock or draw a random number. Running a command twice and comparing the results is not
+ * enough, because both runs may well see the same time.
+ */
 
 const SOURCES: readonly (readonly [owner: object, method: string, name: string])[] = [
   [Date, 'now', 'Date.now()'],
@@ -13,7 +16,10 @@ function temporalSources(now: object): (readonly [object, string, string])[] {
   return Object.getOwnPropertyNames(now).map((method) => [now, method, `Temporal.Now.${method}()`]);
 }
 
-/** Runs synchronous code. If it used such a source, this throws an error whose stack leads to that line. */
+/**
+ * Runs synchronous code, and throws if it read a clock or a random number. The error's stack points to the offending
+ * line.
+ */
 export function withoutAmbientInput<T>(run: () => T): T {
   let found: Error | undefined;
   const forbid = (name: string): never => {
@@ -32,7 +38,7 @@ export function withoutAmbientInput<T>(run: () => T): T {
   ];
   try {
     const result = run();
-    // The command may have caught the error.
+    // Throw again, in case the command has caught the error.
     if (found !== undefined) throw found;
     return result;
   } finally {

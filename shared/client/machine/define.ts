@@ -56,7 +56,10 @@ export function defineMachine<
   };
 }
 
-/** Turns a caller's command into the one for the log. `version` is that of all learners. */
+/**
+ * Validates a caller's command, and builds the command that goes into the log. `version` is the machine version that
+ * all learners have.
+ */
 export function checkCommand(definition: AnyDefinition, bytes: Uint8Array, version: number, now: number): Uint8Array {
   const [command, given] = parseCall(bytes);
   const { input: schema, since = 1 } = findNamed(definition.commands, command, 'command');
@@ -77,7 +80,7 @@ function parseCall(bytes: Uint8Array): [name: string, input: unknown] {
     const [call, ...others] = Object.entries(JSON.parse(decodeSoundText(bytes)) as object);
     if (call !== undefined && others.length === 0) return call;
   } catch {
-    // The message below says more than that of the parser.
+    // Fall through to the error below, which is more helpful than the parser's.
   }
   throw new BadValue('a JSON object with one field is expected: {"NAME": INPUT}');
 }
@@ -113,7 +116,7 @@ function checkDefinition(definition: AnyDefinition): void {
       isSchema(events.schema) && isWhole(events.keep, Infinity),
       'events need a `schema`, and the number to `keep`',
     );
-  // A client with a method `then` would be taken for a promise.
+  // Forbid the name `then`, because `await` would treat a client with such a method as a promise.
   for (const method of [...Object.keys(commands), ...Object.keys(queries)])
     demand(IDENTIFIER.test(method) && method !== 'then', `no command or query can be named ${method}`);
   for (const [command, { input, since = 1, apply }] of Object.entries(commands)) {

@@ -1,16 +1,25 @@
-/** The events of a typed machine are rows beside its tables, so they are copied, compared and backed up with them. */
+/**
+ * Stores the events of a typed machine as rows next to its tables, so that they are copied, compared and backed up
+ * together.
+ */
 import { decodeJson, encodeJson, encodeText } from '../../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../../machine/state-machine.ts';
 import type { Emitted } from './types.ts';
 import { BadValue, requireJson } from './values.ts';
 
-/** The name of the query for events, and the start of their keys. No table or query of a user can have it. */
+/**
+ * The name of the built-in query for events, and the prefix of their keys. The `$` keeps it apart from users' tables
+ * and queries.
+ */
 export const EVENTS = '$events';
-/** A page ends once it has this many bytes, and no event is larger, so that every page fits an answer. */
+/**
+ * The size limit of one event, and the size at which a page ends. Together they ensure that every page fits in a
+ * response.
+ */
 const BYTES_MAX = 1024 * 1024;
 const PAGE_EVENTS = 1_000;
 
-/** The events from `first` up to `next` are kept. */
+/** The range of stored events: from `first` up to, but not including, `next`. */
 interface Retained {
   readonly first: number;
   readonly next: number;
@@ -37,13 +46,13 @@ export function appendEvent(rows: WritableRows, event: unknown, time: number, ke
   const row = encodeJson({ number: next, time, event });
   if (row.length > BYTES_MAX) throw new BadValue(`an event has ${row.length} bytes; the limit is ${BYTES_MAX}`);
   rows.set(eventKey(next), row);
-  // After `keep` was lowered, the surplus goes little by little, so that no command takes long.
+  // Delete at most two old events per append, so that no command becomes slow after `keep` is lowered.
   const kept = Math.max(first, Math.min(first + 2, next + 1 - keep));
   for (let number = first; number < kept; number++) rows.delete(eventKey(number));
   rows.set(RETAINED_KEY, encodeJson({ first: kept, next: next + 1 } satisfies Retained));
 }
 
-/** The page has no events if `from` is not kept. */
+/** Reads a page of events starting at `from`. The page is empty if that event has been discarded. */
 export function readEvents(rows: ReadableRows, from: unknown): EventPage {
   if (!Number.isSafeInteger(from)) throw new BadValue(`${EVENTS} takes the number of the first event`);
   const kept = readRetained(rows);

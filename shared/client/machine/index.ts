@@ -1,4 +1,4 @@
-/** `synod/machine`. All that is exported here is promised to users, and described in docs/reference/package.md. */
+/** `synod/machine`. Everything exported here is public API, and is documented in docs/reference/package.md. */
 export { defineMachine } from './define.ts';
 export { testMachine } from './test-machine.ts';
 export type { TestMachineOptions } from './test-machine.ts';

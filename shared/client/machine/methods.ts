@@ -1,4 +1,4 @@
-/** The methods of a typed machine, for a client of a cluster and for `testMachine`. */
+/** Builds one method for each command and query of a typed machine, for a cluster's client and for `testMachine`. */
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { ClientError } from '../../rpc/call-error.ts';
 import type { CallOptions, RequestOptions } from '../types.ts';
@@ -11,7 +11,7 @@ export interface MachineCalls {
   ask(question: Uint8Array, options: CallOptions): Promise<Uint8Array>;
 }
 
-/** Throws a TypeError unless `defineMachine` has made the machine. */
+/** Returns a machine's definition. Throws a TypeError if the machine was not made by `defineMachine`. */
 export function definitionOf(machine: Machine<unknown>): AnyDefinition {
   const { definition } = Object(machine) as { definition?: AnyDefinition };
   if (definition === undefined) throw new TypeError('a machine must be the result of defineMachine');

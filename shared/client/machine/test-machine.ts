@@ -14,18 +14,22 @@ import { BadValue } from './values.ts';
 
 /** The options of `testMachine`. */
 export interface TestMachineOptions<Event> {
-  /** Gives `tx.now` of each command. Default `Date.now`. */
+  /** Returns the `tx.now` for each command. Default `Date.now`. */
   readonly now?: () => number;
-  /** Gets each event, in order, once its command has ended. */
+  /** Called with each event, in order, after its command has finished. */
   readonly onEvent?: (emitted: Emitted<Event>) => void;
-  /** The version that is deployed. Each command then runs as during the upgrade, and both versions must do the same. */
+  /**
+   * The currently deployed version of the machine. Each command then runs on both versions, as during an upgrade, and
+   * must have the same effect on both.
+   */
   readonly previous?: Machine<unknown>;
 }
 
 /**
- * Runs a machine in memory, with the methods that `synod.machine` gives. Each command is applied twice, to two copies of
- * the tables. The call rejects if the two differ, or if the command reads a clock or draws a random number. It does not
- * find a dependence on what is the same within one process, such as a variable of the environment or the time zone.
+ * Runs a machine in memory, with the same methods as `synod.machine`. Each command is applied twice, to two copies of
+ * the tables. The call rejects if the two differ, or if the command reads a clock or draws a random number. It cannot
+ * detect a dependence on something that is constant within one process, such as an environment variable or the time
+ * zone.
  */
 export function testMachine<Definition>(
   machine: Machine<Definition>,
@@ -62,10 +66,10 @@ function asCall(run: () => Uint8Array): Promise<Uint8Array> {
   });
 }
 
-/** What a command has done. */
+/** The result, changed rows and events of one command. */
 interface Effects {
   readonly result: Uint8Array;
-  /** The value that each changed row has now, by key. */
+  /** The new value of each changed row, by key. */
   readonly changes: ReadonlyMap<string, string>;
   readonly events: readonly Emitted<unknown>[];
 }
@@ -84,7 +88,7 @@ function requireSame(logged: Uint8Array, first: Effects, second: Effects, verdic
 class MemoryLearner implements WritableRows {
   readonly #machine: StateMachine;
   readonly #rows = new Map<string, Row>();
-  /** The values that the present command has replaced, by key. */
+  /** The previous value of each row that the current command has written, by key. */
   readonly #before = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();
 
   constructor(machine: StateMachine) {

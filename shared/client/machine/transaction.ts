@@ -8,16 +8,22 @@ import type { AnyDefinition, ReadonlyTable, Schema, Table } from './types.ts';
 import { BadValue, encodeValue, requireJson, validate } from './values.ts';
 import type { Reply } from './values.ts';
 
-/** A row's key also holds the name of its table. */
+/** The size limit of a user's key. It leaves room for the table's name, which is part of the row's key. */
 const KEY_BYTES_MAX = 1_800;
 
-/** A command as it stands in the log. It holds all that may differ between learners. */
+/**
+ * A command as it is stored in the log. It includes every input that could otherwise differ between learners, such as
+ * the time.
+ */
 export interface LoggedCommand {
   readonly command: string;
   readonly input: unknown;
   readonly now: number;
   readonly version: number;
-  /** How many events are kept. Learners may have modules with different limits during an upgrade. */
+  /**
+   * The number of events to retain. It is logged because during an upgrade the learners' modules may have different
+   * limits.
+   */
   readonly keep?: number | undefined;
 }
 
@@ -50,7 +56,7 @@ export function runQuery(
 }
 
 function reply(run: (refuse: (message: string) => never) => unknown, undo?: () => void): Uint8Array {
-  // The refusal is kept here, so that it holds even if the user's code catches the error.
+  // Remember the refusal here, so that it stands even if the user's code catches the error.
   let refused: string | undefined;
   const refuse = (message: unknown): never => {
     throw new BadValue((refused ??= String(message)));
@@ -103,7 +109,7 @@ function readonlyTable(rows: ReadableRows, table: string): ReadonlyTable<unknown
     entries({ prefix = '', after } = {}) {
       const start = rowKey(table, prefix);
       const next = after === undefined ? start : Uint8Array.of(...rowKey(table, after), 0);
-      // UTF-8 never has the byte 0xff.
+      // UTF-8 never contains the byte 0xff, so appending it gives an upper bound for all keys with the prefix.
       const found = rows.range(compareBytes(next, start) > 0 ? next : start, Uint8Array.of(...start, 0xff));
       return Iterator.from(found).map(({ key, value }) => [decodeText(key).slice(table.length + 1), decodeJson(value)]);
     },

@@ -36,11 +36,17 @@ export interface Table<Value> extends ReadonlyTable<Value> {
   readonly delete: (key: string) => void;
 }
 
-/** What a command has beside its tables. */
+/** The properties of `tx` other than the tables. */
 export interface CommandContext<Event> {
-  /** The time of the learner that took the command, in milliseconds since 1970. A later command may have an earlier one. */
+  /**
+   * The time at the learner that received the command, in milliseconds since 1970. A later command may have an earlier
+   * time.
+   */
   readonly now: number;
-  /** The version of the machine that all learners had when the command was taken. New behaviour must depend on it. */
+  /**
+   * The version of the machine that all learners had when the command was received. Enable new behaviour only from the
+   * version that introduces it.
+   */
   readonly version: number;
   /** Ends the command, and undoes its changes and events. The call rejects with this message and the reason `refused`. */
   readonly refuse: (message: string) => never;
@@ -60,11 +66,20 @@ export type ReadonlyTx<Tables> = Pick<CommandContext<never>, 'refuse'> & {
 
 /** One kind of command. */
 export interface CommandDefinition<Tables, Event, Input> {
-  /** The learner that takes the command checks its input. The output of the schema enters the log, so it must be JSON. */
+  /**
+   * The schema with which the receiving learner validates the input. The schema's output is written to the log, so it
+   * must be JSON.
+   */
   readonly input: Input;
-  /** The version of the machine that added this command. It is refused until all learners have that. Default 1. */
+  /**
+   * The version of the machine that added this command. The command is refused until all learners run that version.
+   * Default 1.
+   */
   readonly since?: number;
-  /** Runs at every learner, and returns the result as JSON. Only `tx` and the command may decide. A throw stops the log. */
+  /**
+   * Runs at every learner, and returns the result as JSON. It must be deterministic, and depend only on `tx` and the
+   * command. If it throws, the log stops.
+   */
   readonly apply: (tx: Tx<Tables, Event>, command: OutputOf<Input>) => unknown;
 }
 
@@ -74,7 +89,7 @@ export type Queries<Tables> = Readonly<Record<string, (tx: ReadonlyTx<Tables>, i
 export interface MachineDefinition<Tables, Event, Inputs, Commands, Questions> {
   /** Lower-case letters, digits and dashes. The module must export the machine under this name. */
   readonly name: string;
-  /** Raise it with every new command or behaviour. Default 1. */
+  /** The machine's version. Raise it with every new command or behaviour. Default 1. */
   readonly version?: number;
   /** The schema of each table's values. */
   readonly tables: Tables;
@@ -86,18 +101,21 @@ export interface MachineDefinition<Tables, Event, Inputs, Commands, Questions> {
   readonly queries?: Questions & Queries<Tables>;
 }
 
-/** A definition as a machine keeps it. Commands and queries have only their own types, so a spread keeps their results. */
+/**
+ * The type of `Machine.definition`. Commands and queries keep exactly their inferred types, so that spreading a
+ * definition into a later version preserves their result types.
+ */
 export type Defined<Definition, Commands, Questions> = Omit<Definition, 'commands' | 'queries'> & {
   readonly commands: Commands;
   readonly queries?: Questions;
 };
 
-/** A definition without its types. */
+/** A definition with its type parameters erased. */
 export type AnyDefinition = MachineDefinition<Schemas, unknown, Schemas, unknown, unknown>;
 
 /** What `defineMachine` returns. Learners run it, and clients take their types from it. */
 export interface Machine<Definition = { readonly name: string }> extends StateMachine {
-  /** As it was given. A later version can spread it. */
+  /** The definition that was passed to `defineMachine`. A later version of the machine can spread it. */
   readonly definition: Definition;
 }
 
@@ -129,10 +147,10 @@ export type EventOf<Definition> = Definition extends { events?: { schema: infer 
 
 /** An event that a machine has emitted. */
 export interface Emitted<Event> {
-  /** Its place among the machine's events, counted from 0 without gaps. */
+  /** The event's position among the machine's events, counted from 0 without gaps. */
   readonly number: number;
-  /** `tx.now` of its command. */
+  /** The `tx.now` of the command that emitted the event. */
   readonly time: number;
-  /** What was emitted. */
+  /** The value that was passed to `tx.emit`. */
   readonly event: Event;
 }

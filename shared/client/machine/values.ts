@@ -1,17 +1,20 @@
-/** The values of a typed machine are JSON that fits a schema. */
+/** Validates the values of a typed machine, which must be JSON and match their schema. */
 import { encodeText } from '../../machine/json.ts';
 import type { Schema } from './types.ts';
 
-/** A value cannot be used. Every learner finds the same, so this may refuse a command. */
+/**
+ * The error for an invalid value. Validation gives the same result at every learner, so this error may safely refuse a
+ * command.
+ */
 export class BadValue extends Error {
-  /** A learner gives the errors with this code to the caller as the caller's own mistake. */
+  /** A learner reports an error with this code to the caller as invalid input. */
   readonly code = 'INVALID_ARGUMENT';
 }
 
-/** What the learner answers to a command or a query. */
+/** A learner's response to a command or a query. */
 export type Reply = { readonly result?: unknown } | { readonly refused: string };
 
-/** A deeper value could overflow the stack at one learner and not at another. */
+/** The maximum nesting of a value. A deeper one could overflow the stack at one learner and not at another. */
 const DEPTH_MAX = 64;
 
 /** Throws BadValue for what JSON would silently change, such as a Date, a Map or NaN. `what` names the value. */
@@ -36,7 +39,9 @@ export function encodeValue(value: unknown, what: string): Uint8Array {
   return encodeText(JSON.stringify(value));
 }
 
-/** For a value that a caller passes. A wrong one is a mistake in the program, like any other wrong argument. */
+/**
+ * Like `requireJson`, for an argument that a program passes. It throws a TypeError, as for any other invalid argument.
+ */
 export function requireJsonArgument(value: unknown, what: string): void {
   try {
     requireJson(value, what);
@@ -48,12 +53,12 @@ export function requireJsonArgument(value: unknown, what: string): void {
 function isPlain(value: unknown): boolean {
   if (typeof value !== 'object') return ['string', 'boolean'].includes(typeof value) || Number.isFinite(value);
   if (value === null || Array.isArray(value)) return true;
-  // An object of another realm, as under Jest, has another `Object.prototype`.
+  // Do not compare with `Object.prototype`: an object from another realm, as under Jest, has a different one.
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-/** The output of the schema for this value. Throws BadValue with the first issue. */
+/** Returns the schema's output for this value. Throws BadValue with the first issue. */
 export function validate(schema: Schema, value: unknown, what: string): unknown {
   const outcome = schema['~standard'].validate(value);
   if ('then' in outcome) {

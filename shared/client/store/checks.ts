@@ -1,4 +1,4 @@
-/** Finding out which store answers at a connection. */
+/** Helpers for verifying which store a connection leads to. */
 import type { ServiceError } from '@grpc/grpc-js';
 import type { Connection } from '../../rpc/connection.ts';
 import type { CallTuning } from '../../rpc/tuning.ts';
@@ -6,15 +6,15 @@ import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.
 import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
 
-/** Its range is empty, so no watch comes of it. */
+/** A watch request with an empty range, which gets a response header but creates no watch. */
 const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEnd: Uint8Array.of(1) });
 
 type Tuning = Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>;
 
 /**
- * Has a store name itself without a login. Undefined if it does not in time, for whatever reason: a slow link, or a
- * proxy that fails or holds streams, must never keep the client from logging in. Rejects if the store is of another
- * cluster.
+ * Gets a response header, which identifies the store, without logging in. Returns undefined if none arrives in time,
+ * for whatever reason: a slow link, or a proxy that breaks or holds streams, must never keep the client from logging
+ * in. Rejects if the store belongs to another cluster.
  */
 export async function headerWithoutLogin(connection: Connection, tuning: Tuning): Promise<ResponseHeader | undefined> {
   try {
@@ -27,8 +27,9 @@ export async function headerWithoutLogin(connection: Connection, tuning: Tuning)
 }
 
 /**
- * A store with users refuses a watch by an answer that has a header, and other calls only by a status. So does etcd.
- * Undefined if the stream ends without an answer.
+ * Opens a watch without a token, and returns the header of its first response. A store with authentication, like etcd,
+ * refuses a watch with a response that has a header, and all other calls only with a status. Returns undefined if the
+ * stream ends without a response.
  */
 function readWatchHeader(connection: Connection, { timeoutMs, signal }: Tuning): Promise<ResponseHeader | undefined> {
   const stream = connection.bidi(WatchService.watch, { timeoutMs, headers: { token: '' } });
@@ -43,7 +44,7 @@ function readWatchHeader(connection: Connection, { timeoutMs, signal }: Tuning):
     stream.on('error', (error: ServiceError) => {
       reject(connection.errorOf(error));
     });
-    // An `error` event comes before this one.
+    // If the status is an error, the `error` event has already rejected the promise.
     stream.on('status', () => setImmediate(resolve, undefined));
     stream.write({ requestUnion: { $case: 'createRequest', value: NO_WATCH } });
   }).finally(() => {
@@ -52,11 +53,14 @@ function readWatchHeader(connection: Connection, { timeoutMs, signal }: Tuning):
   });
 }
 
-/** A check that is made once each time that a connection has connected: a name or a port may lead elsewhere then. */
+/**
+ * Runs a check once per connection, and again after each reconnect, when the name or the port may lead to another
+ * server.
+ */
 export class Checks {
   readonly #check: (connection: Connection) => Promise<void>;
   readonly #begun = new Map<Connection, Promise<void>>();
-  /** Those whose end is waited for. */
+  /** The connections that already have a listener for going down. */
   readonly #watched = new Set<Connection>();
 
   constructor(check: (connection: Connection) => Promise<void>) {
@@ -64,8 +68,8 @@ export class Checks {
   }
 
   /**
-   * Resolves once the check has passed. Callers share one that is under way; after a failure, the next caller begins
-   * another.
+   * Resolves once the check has passed. Concurrent callers share one check. After a failure, the next caller starts a
+   * new one.
    */
   pass(connection: Connection): Promise<void> {
     const begun = this.#begun.get(connection);

@@ -1,6 +1,9 @@
 /**
- * Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that
- * say what is wrong.
+ * Calls a store with the API of etcd, which may be Synod or a real etcd. It chooses an address that answers, logs in,
+ * and makes sure that all addresses lead to the same store.
+ *
+ * There are two ways to call. `call` and `using` try each address at most once, which suits a command line. `ask` and
+ * `persist` keep trying until a deadline. Both run on the loop in `../retry.ts`.
  */
 import { setMaxListeners } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
@@ -40,33 +43,43 @@ import type { Advice } from './errors.ts';
 import { Silence } from './silence.ts';
 
 export interface StorePlace extends Advice {
-  /** Any of them will do. */
+  /** The addresses of the store. A call may go to any of them. */
   readonly addresses: readonly string[];
-  /** Finds the addresses instead: before the first call, and again whenever all of them have failed. */
+  /**
+   * Discovers the addresses if none are given. It runs before the first call, and again after all of them have failed.
+   */
   readonly find?: (() => Promise<readonly string[]>) | undefined;
-  /** Undefined: no TLS. */
+  /** Undefined means no TLS. */
   readonly tls: TlsFiles | undefined;
   readonly user: { readonly name: string; readonly password: string } | undefined;
   readonly timeoutMs: number;
-  /** The name of that setting, for errors. Default `--timeout`. */
+  /** The name of `timeoutMs` in error messages. Default `--timeout`. */
   readonly timeoutName?: string;
-  /** The time limit of one attempt of `persist`, and of the read before a first write. Milliseconds, default 2,000. */
+  /**
+   * The time limit of one attempt of `persist`, and of the quorum probe before a first write. Milliseconds, default
+   * 2,000.
+   */
   readonly attemptMs?: number;
-  /** For `persist`: a call with a time limit ends as soon as every address refuses the connection. Default false. */
+  /** Makes a `persist` with a finite time limit fail as soon as every address refuses the connection. Default false. */
   readonly failFast?: boolean;
-  /** The store may be a real etcd, which ends a connection that pings as often as ours do. Default false. */
+  /**
+   * Set this if the store may be a real etcd, which closes connections that ping as often as Synod's do. Default false.
+   */
   readonly mayBeEtcd?: boolean;
-  /** All calls pass these. Default: none. */
+  /** The gRPC interceptors for all calls. Default: none. */
   readonly interceptors?: readonly Interceptor[];
 }
 
-/** How a call is made again and again. Its `timeoutMs` may be Infinity. */
+/** The options of `ask` and `persist`. `timeoutMs` may be Infinity. */
 export interface Persistence extends CallOptions, Pick<RetryOptions, 'effect'> {
-  /** Milliseconds. Default: that of the place, which also doubles while all addresses are too late. */
+  /**
+   * A fixed time limit for each attempt, in milliseconds. Default: the client's `attemptMs`, which doubles when every
+   * address has timed out.
+   */
   readonly attemptMs?: number;
 }
 
-/** Methods that change nothing, however they end. */
+/** Matches the read-only methods, whose failures always have the outcome none. */
 const READS =
   /\/(Range|Changes|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases|AuthStatus|(User|Role)(Get|List))$/;
 
@@ -81,16 +94,16 @@ const WITHOUT_TIME_LIMIT: Call = {
 };
 
 export interface StoreCall {
-  /** It does the same when it is made twice, so another address may be asked where one is silent. */
+  /** Sending the request twice is harmless, so it may go to the next address if one does not answer. */
   readonly repeatable?: boolean;
-  /** Milliseconds. Default: that of the place. */
+  /** The time limit at each address, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
 }
 
 /**
- * With this, a learner that is partitioned from the cluster refuses `MemberList`, and ends a watch, which would
- * otherwise hear nothing.
+ * With this header, a learner that is partitioned from the cluster refuses `MemberList` and ends watches. Without it, a
+ * watch there would stay open and receive nothing.
  */
 export const WITH_LEADER = { hasleader: 'true' };
 
@@ -98,24 +111,30 @@ export class StoreClient {
   readonly #place: StorePlace;
   readonly #links = new Map<string, Link>();
   #addresses: readonly string[];
-  /** The search for addresses that is under way. It may take longer than the attempt that began it. */
+  /** The address discovery in progress. It is shared, because it may outlast the attempt that started it. */
   #finding: Promise<readonly string[]> | undefined;
-  /** Which address is asked. */
+  /** The index of the address that calls currently go to. */
   #at = 0;
   readonly #closed = new AbortController();
   readonly #silence = new Silence(this.#closed.signal);
-  /** Aborted after `closed`, once the calls of `cleanUp` have ended. */
+  /** Aborted after `closed`, once all calls of `cleanUp` have finished. */
   readonly #ended = new AbortController();
   readonly #cleanups = new Set<Promise<boolean>>();
-  /** The addresses at which an attempt of `persist`, or the read before it, has succeeded. */
+  /** The addresses at which an attempt of `persist`, or its quorum probe, has succeeded. */
   readonly #answered = new Set<string>();
   readonly #otherStores = new OtherStores();
   #hasSoughtQuorum = false;
-  /** Undefined before the login; empty where there are no users. */
+  /** The login token. It is undefined before the login, and empty if there is no user or authentication is off. */
   #token: string | undefined;
-  /** No other answer can stand in for this check: it may have come late, from where the connection led before. */
+  /**
+   * Verifies that each new connection leads to the same store. An ordinary response cannot replace this check: it may
+   * arrive late, from the server that the connection led to before it reconnected.
+   */
   readonly #checks = new Checks((connection) => this.#requireSame(connection));
-  /** The same before a login, so that another store that names itself in time does not get the password. */
+  /**
+   * The same verification before a login, so that the password is not sent to a different store that identifies itself
+   * in time.
+   */
   readonly #checksWithoutLogin = new Checks((connection) => this.#requireSameWithoutLogin(connection));
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
@@ -130,38 +149,39 @@ export class StoreClient {
     return this.#closed.signal;
   }
 
-  /** The time limit of a call that names none. Milliseconds. */
+  /** The default time limit of a call, in milliseconds. */
   get timeoutMs(): number {
     return this.#place.timeoutMs;
   }
 
   /**
-   * A call of `persist`, or the read before it, has succeeded, so the addresses are right, and later silence is an
-   * outage.
+   * Whether a call of `persist`, or its quorum probe, has ever succeeded. If so, the addresses are correct, and later
+   * silence means an outage.
    */
   get hasAnswered(): boolean {
     return this.#answered.size > 0;
   }
 
-  /** For a watch that hears nothing: whether it should go on over another connection. */
+  /** Decides whether a watch that receives nothing on this connection should move to another one. */
   async shouldLeave(connection: Connection): Promise<boolean> {
     if (!(await this.#silence.check(connection))) return false;
     const link = this.#onlyLink(connection);
     if (link === undefined) return true;
     link.switchFrom(connection);
-    // Without a balancer, the new connection leads to the same learner. The watch then waits for it where it is.
+    // With a single address and no load balancer, a new connection leads to the same silent learner. So move the watch
+    // only if the new connection comes up.
     const other = link.connection;
     return other !== connection && (await other.connects(ATTEMPT_MS)) && other.isUp;
   }
 
-  /** Whether calls go to another address by now. */
+  /** Whether calls have moved from this address to another one. */
   hasLeft(address: string): boolean {
     return (this.#addresses[this.#at] ?? address) !== address;
   }
 
   /**
-   * One request, one answer. Rejects with a ClientError. Before the first write, it may spend 2 s on each address to
-   * find a quorum.
+   * Makes a unary call, trying each address at most once as `using` does. Rejects with a ClientError. Before the
+   * client's first write, it may spend 2 s on each address to find one with a quorum.
    */
   async call<Req, Res>(method: Method<Req, Res>, request: Req, options: StoreCall = {}): Promise<Res> {
     const { timeoutMs = this.#place.timeoutMs, signal, repeatable = false } = options;
@@ -175,9 +195,9 @@ export class StoreClient {
   }
 
   /**
-   * Moves on to an address that has a quorum, by a read: a learner that is partitioned would keep a write until its
-   * time is up, with outcome unknown. If none has one, the write may still wait for it. So this resolves with the error
-   * of the last read, and rejects only if no connection stands.
+   * Uses a linearizable read to move to an address that has a quorum. A partitioned learner would hold a write until
+   * the deadline, and its outcome would be unknown. If no address has a quorum, the write may still wait for one, so
+   * this resolves with the error of the last read. It rejects only if no connection could be made.
    */
   async #seekQuorum(tuning: CallTuning & { readonly timeoutMs: number }): Promise<ClientError | undefined> {
     const timeoutMs = Math.min(tuning.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS);
@@ -223,14 +243,14 @@ export class StoreClient {
     return withRetries(WITHOUT_TIME_LIMIT, target, ({ connection }) => run(connection));
   }
 
-  /** One request, until it is answered. See `persist`. */
+  /** Makes a unary call, and retries it as `persist` does. */
   ask<Req, Res>(method: Method<Req, Res>, request: Req, how: Persistence): Promise<Res> {
     return this.persist(how, (connection, tuning) => connection.unary(method, request, tuning));
   }
 
   /**
-   * Where `using` asks each address once, this goes on until its time is up. Rejects with a ClientError whose outcome
-   * covers all attempts.
+   * Runs `send` until it succeeds or its time limit passes, going round the addresses as often as needed. Rejects with
+   * a ClientError whose outcome covers all attempts.
    */
   async persist<T>(how: Persistence, send: Send<T>): Promise<T> {
     const over = linkedTo(how.signal, this.closed);
@@ -241,7 +261,10 @@ export class StoreClient {
     }
   }
 
-  /** A call that gives something back, and that `close` lets finish. Resolves with whether it has succeeded. */
+  /**
+   * Makes a cleanup call, such as revoking a lease, which `close` waits for instead of cancelling it. Resolves with
+   * whether the call succeeded.
+   */
   cleanUp(timeoutMs: number | undefined, send: Send<unknown>): Promise<boolean> {
     const how = { effect: 'none', timeoutMs: timeoutMs ?? this.timeoutMs, signal: this.#ended.signal } as const;
     const cleanup = this.#persist(how, send)
@@ -297,10 +320,13 @@ export class StoreClient {
   }
 
   /**
-   * A learner that is partitioned would keep the only attempt of a write until its time is up. A linearizable read
-   * finds that out first. But it needs a phase-1 quorum, and a write does not. So reads begin only in the first half of
-   * the call's time, up to 10 s, and each gets at most half of the rest. After that, it is enough if the learner says
-   * that it hears a quorum, although it notices a partition only after some seconds.
+   * Probes for a quorum before a write that may be sent only once, because a partitioned learner would hold that write
+   * until the deadline.
+   *
+   * A linearizable read detects a partition, but it needs a phase-1 quorum, which a write does not. So the probe is
+   * linearizable only in the first half of the call's time, for at most 10 s, and gets at most half of the remaining
+   * time. After that, it is enough that the learner reports contact with a quorum, although it notices a partition only
+   * after some seconds.
    */
   async #requireQuorum(
     connection: Connection,
@@ -311,7 +337,7 @@ export class StoreClient {
     const linearizable = usedMs < Math.min(call.timeoutMs / 2, 2 * DEFAULT_TIMING.callMs);
     const timeoutMs = linearizable ? Math.min(tuning.timeoutMs, (call.timeoutMs - usedMs) / 2) : tuning.timeoutMs;
     await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, timeoutMs, headers: WITH_LEADER });
-    // Also if the write is late: the next one then has all of its time.
+    // Record the probe even if the write then times out, so that the next write skips it and has all of its time.
     this.#answered.add(connection.address);
   }
 
@@ -326,7 +352,7 @@ export class StoreClient {
     });
   }
 
-  /** `connection`, within a time. */
+  /** Like `connection`, but rejects with UNAVAILABLE after `ms` milliseconds. */
   async #connectWithin(ms: number, signal: AbortSignal): Promise<Connection> {
     const address = this.#addresses[this.#at] ?? '';
     const late = (): ClientError =>
@@ -345,7 +371,10 @@ export class StoreClient {
     return connection;
   }
 
-  /** Chooses the address for the next attempt after an error at this one. False if no attempt would fare better. */
+  /**
+   * Prepares the next attempt after an error at `address`: drops an expired token, or moves to the next address.
+   * Returns false if another attempt would not help.
+   */
   recover(error: ClientError, address: string | undefined): boolean {
     if (isLoggedOut(error) && this.#place.user !== undefined) {
       this.#token = undefined;
@@ -358,25 +387,26 @@ export class StoreClient {
   }
 
   /**
-   * Gives later calls a new connection, if that may help after this error. Default: the connection in use at the
-   * error's address.
+   * Records a failure, and gives later calls a new connection if that may help. `used` is the connection that failed;
+   * by default, it is the current one for the error's address.
    */
   failed(error: ClientError, used?: Connection): void {
     if (used !== undefined) this.#leaveOtherStore(error, used);
     this.#otherStores.failed();
-    // Its own store is there, although it cannot serve now.
+    // The right store has answered, although with an error, so forget any other stores seen so far.
     if (used !== undefined && error.reason !== 'other-store' && !error.silent && !error.unreachable)
       this.#otherStores.clear();
     const connection = used ?? this.#links.get(error.address)?.connection;
     if (connection === undefined) return;
     this.#onlyLink(connection)?.leaveAfter(error, connection);
-    // A host that is gone refuses nothing, and TCP would wait for it for minutes.
+    // A host that has vanished does not refuse connections, and TCP would wait minutes for it.
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
   }
 
   /**
-   * Whether this refusal may come from another store. False until the first store is known: otherwise a wrong password
-   * would send the client to another one. False for an expired token, which the client must renew at the same address.
+   * Whether this refusal may come from a different store. It is false until the first store is known, because otherwise
+   * a wrong password would send the client on to another store. It is also false for an expired token, which the client
+   * must renew at the same address.
    */
   #mayBeOtherStore(error: ClientError): boolean {
     return this.#first !== undefined && !mayPass(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
@@ -389,14 +419,14 @@ export class StoreClient {
     this.skip(connection.address);
   }
 
-  /** Undefined if there are other addresses to go to. */
+  /** Returns the link of this connection if the client has only one address, which may be a load balancer. */
   #onlyLink({ address }: Connection): Link | undefined {
     return this.#addresses.length === 1 ? this.#links.get(address) : undefined;
   }
 
   /**
-   * Asks the next address from now on, unless calls have left `from` already: calls that fail together must not skip
-   * the one that would answer.
+   * Moves calls to the next address, unless they have already left `from`. Without that check, several calls that fail
+   * together would each advance by one, and could skip the address that works.
    */
   skip(from?: string): void {
     if (from !== undefined && from !== this.#addresses[this.#at]) return;
@@ -404,7 +434,7 @@ export class StoreClient {
     if (this.#at === 0 && this.#place.find !== undefined) this.#addresses = [];
   }
 
-  /** A connection that stands, logged in. */
+  /** Returns an established, logged-in connection to the current address. */
   async connection(): Promise<Connection> {
     const { find, timeoutMs } = this.#place;
     this.#otherStores.attempting();
@@ -428,7 +458,7 @@ export class StoreClient {
       if (addresses.length > 1 || this.#first !== undefined) await this.#checks.pass(connection);
     } catch (error) {
       this.#leaveOtherStore(error, connection);
-      // Another store may refuse this client without naming itself.
+      // A different store may refuse this client without identifying itself, so try the next address next time.
       if (error instanceof ClientError && this.#mayBeOtherStore(error)) this.skip(address);
       throw error;
     }
@@ -452,12 +482,12 @@ export class StoreClient {
     });
   }
 
-  /** Ends calls and watches, has leases released, and closes the connections once that is done. */
+  /** Cancels calls and watches, releases the leases, and then closes the connections in the background. */
   close(): void {
     void this.end();
   }
 
-  /** The same, and resolves at the end of it. */
+  /** Like `close`, but resolves when the connections are closed. */
   async end(): Promise<void> {
     this.#closed.abort(closedError('none'));
     if (this.#cleanups.size > 0) await Promise.allSettled(this.#cleanups);
@@ -465,14 +495,18 @@ export class StoreClient {
     for (const link of this.#links.values()) link.close();
   }
 
-  /** Addresses of two stores would be taken for one, and what is meant for the first would change the other. */
+  /**
+   * Throws if the connection leads to a different store than the first one. Otherwise, with addresses of two stores, a
+   * write meant for one could change the other.
+   */
   async #requireSame(connection: Connection): Promise<void> {
     const [{ address }, { timeoutMs }] = [connection, this.#place];
     const { header } = await connection
       .unary(ClusterService.memberList, { linearizable: false }, { timeoutMs, signal: this.#ended.signal })
       .catch(async (error: unknown) => {
         if (!(error instanceof ClientError)) throw error;
-        // Another store that has users refuses the token, too.
+        // A different store with authentication rejects the token as if it had expired, so check its identity without a
+        // login.
         if (isLoggedOut(error) && this.#first !== undefined) await this.#checksWithoutLogin.pass(connection);
         throw isSilentOrUnavailable(error) || isOtherRole(error) ? asUnsent(error, address) : error;
       });
@@ -480,19 +514,19 @@ export class StoreClient {
   }
 
   /**
-   * Passes if the store does not tell, as behind a proxy that allows no watches: the client must still be able to log
-   * in.
+   * Like `#requireSame`, for a client without a valid token. The check passes if the store does not identify itself, as
+   * behind a proxy that blocks watches, because the client must still be able to log in.
    */
   async #requireSameWithoutLogin(connection: Connection): Promise<void> {
-    // It must leave time for the login, or the client leaves the connection first.
+    // Leave time for the login within this attempt, or the client would abandon the connection first.
     const timeoutMs = Math.min(this.#place.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS) / 3;
     const header = await headerWithoutLogin(connection, { timeoutMs, signal: this.#ended.signal });
     if (header !== undefined && header.clusterId !== 0n) this.checkStore(connection, { header });
   }
 
   /**
-   * Takes note of the store that an answer names. Throws FAILED_PRECONDITION if that is not the first one, whose
-   * revisions the caller knows.
+   * Checks the store id in a response header, and remembers the first one. Throws FAILED_PRECONDITION for a different
+   * store, where the revisions that the caller knows mean nothing.
    */
   checkStore(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
     const { address } = connection;
@@ -500,7 +534,7 @@ export class StoreClient {
     if (store === undefined) return this.#otherStores.clear();
     const first = (this.#first ??= { address, store });
     if (store === first.store) return this.#otherStores.clear();
-    // The next call checks this connection again before it sends anything.
+    // Make the next call verify this connection again before it sends anything.
     this.#checks.forget(connection);
     this.#checksWithoutLogin.forget(connection);
     const why =
@@ -529,7 +563,7 @@ export class StoreClient {
   }
 }
 
-/** Runs with a client, and closes it. */
+/** Creates a client, runs the function with it, and closes it. */
 export async function withStore<T>(place: StorePlace, run: (client: StoreClient) => Promise<T>): Promise<T> {
   const client = new StoreClient(place);
   try {

@@ -1,6 +1,6 @@
 /**
- * A reader of a log, or of a machine's events, whose position is a key of the store. A commit moves it by compare-and-set, together with the
- * effects of the entries.
+ * A reader of a log, or of a machine's events, that keeps its position in a key of the store. A commit advances the
+ * position by compare-and-set, in one transaction with the caller's own writes.
  */
 import { newId } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
@@ -21,21 +21,26 @@ import { nextChange } from './watching.ts';
 
 const COMMIT: Kinds<CommitOptions> = { ...CALL, if: LIST, then: LIST };
 
-/** One pass over the log, from the stored position on. It ends with the first commit that is refused. */
+/**
+ * One pass over the log, starting at the stored position. It ends with the first refused commit, and a new pass begins.
+ */
 interface Pass {
-  /** Stands in the position, so that a commit whose answer was lost is told from somebody else's. */
+  /**
+   * A random id stored with the position, so that after a lost response this pass can tell its own commit from another
+   * process's.
+   */
   readonly id: string;
-  /** The stored position, as this pass has read or written it. */
+  /** The stored position, as this pass last read or wrote it. */
   next: number;
-  /** `markOf` the entry before the position at which the pass began; undefined if no commit has stored one. */
+  /** The mark of the entry before the position where the pass began; undefined if no commit has stored one. */
   readonly mark: string | undefined;
-  /** The revision that wrote it; 0 if there is none. */
+  /** The revision that last wrote the position; 0 if no position is stored. */
   modRevision: number;
-  /** A revision at which it was still so. */
+  /** A revision at which the position was known to have this value. */
   seenAt: bigint;
   /**
-   * The position that a commit has failed to store; Infinity if none has. A commit beyond it would drop the effects of
-   * that entry.
+   * The position of a commit that has not succeeded; Infinity if there is none. A commit beyond it is refused, because
+   * it would skip the effects of that entry.
    */
   failedPosition: number;
   readonly refused: AbortController;
@@ -48,7 +53,7 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
   readonly #key: Uint8Array;
   readonly #passes = new WeakMap<Item, Pass>();
   readonly #disposed = new AbortController();
-  /** Commits go one by one, in the order of the calls. */
+  /** The tail of the commit queue. Commits run one at a time, in the order of the calls. */
   #committed: Promise<unknown> = Promise.resolve();
 
   constructor(client: StoreClient, source: Source<Item>, name: string, options: Omit<ConsumerOptions, 'log'>) {
@@ -56,7 +61,7 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
     this.#client = client;
     this.#source = source;
     this.#options = options;
-    // The name of a log may have slashes, too.
+    // Encode the log's name, because it may contain slashes, as the consumer's name may.
     this.#key = encodeKey(`consumers/${encodeURIComponent(source.name)}/${name}`);
   }
 
@@ -83,7 +88,10 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
     return done;
   }
 
-  /** Arguments that are refused hold the position like any other error. */
+  /**
+   * Builds the caller's part of the transaction. Invalid arguments count as a failed commit, so later commits cannot
+   * skip this entry.
+   */
   #buildEffects(options: CommitOptions, pass: Pass, next: number): TxnRequest {
     try {
       checkOptions('commit', options, COMMIT);
@@ -133,8 +141,8 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
   }
 
   /**
-   * A snapshot brings the position into another cluster, but not the log. There the consumer would pass over entries
-   * that it has never seen.
+   * Throws if the stored position belongs to a different log. A snapshot carries the position into another cluster, but
+   * not the log, and there the consumer would skip entries that it has never seen.
    */
   async #requireSameLog({ next, mark }: Pass, options: CallOptions): Promise<void> {
     const mismatch = mark === undefined ? undefined : await this.#source.findMismatch(next - 1, mark, options);
@@ -160,7 +168,7 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
     };
     const end = performance.now() + (options.timeoutMs ?? this.#client.timeoutMs);
     let isInDoubt = false;
-    // Of all attempts, at most one finds the position as it was.
+    // Retrying is safe: the compare-and-set on the position succeeds in at most one attempt.
     const answer = await this.#client.persist({ ...options, effect: 'repeatable' }, (connection, tuning, isRetry) => {
       isInDoubt = isRetry;
       return connection.unary(KVService.txn, request, tuning);
@@ -182,8 +190,8 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
   }
 
   /**
-   * What followed the position that the pass knows, which is the only commit that can be its own. Rejects with outcome
-   * unknown if nobody can tell.
+   * After a lost response, finds the first write to the position since the pass last saw it, which is the only one that
+   * can be this pass's commit. Rejects with outcome unknown if that cannot be determined.
    */
   async #firstCommit(pass: Pass, answer: TxnResponse, { signal, timeoutMs = 0 }: CallOptions): Promise<KeyValue> {
     const unknown = (cause: string): ClientError =>
@@ -210,14 +218,14 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
 
 const FOR_EVER: CallOptions = { timeoutMs: Infinity };
 
-/** The revision that wrote the position, if it has this value. */
+/** Returns the revision that wrote the position, if the position has this value. */
 function writtenAt(stored: KeyValue | undefined, value: string): bigint | undefined {
   return stored !== undefined && textOf(stored.value) === value ? stored.modRevision : undefined;
 }
 
 /**
- * A position is the next slot. A commit adds the id of its writer and the mark of its entry; an operator can move it
- * with a plain put.
+ * Parses a stored position, `SLOT` or `SLOT PASS_MARK`. The slot is the next one to read. A commit appends the id of
+ * its pass and the mark of its entry, and an operator can put a plain number.
  */
 function parsePosition({ key, value }: KeyValue): Pick<Pass, 'next' | 'mark'> {
   const [, slot, mark] = /^(\d{1,15})(?: [^\W_]+(?:_(\w+))?)?$/.exec(textOf(value)) ?? [];

@@ -1,4 +1,4 @@
-/** Leases, locks and elections for programs. */
+/** The public leases, locks and elections, built on `HeldLease` and the lock queue. */
 import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { CALL, CALLBACK, DURATION, SIGNAL, encodeArgument, checkArgument, checkOptions } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
@@ -86,7 +86,10 @@ export function createElection(client: StoreClient, given: string | Uint8Array, 
   return election;
 }
 
-/** Resolves with true if the job has ended by itself. The lead is given up only afterwards, so two jobs never overlap. */
+/**
+ * Runs the job, and resolves with true if it finished while still leading. The leadership is released only after the
+ * job ends, so that two jobs never overlap.
+ */
 async function runWhileHeld(
   lead: Held,
   job: (lead: Held) => unknown,
@@ -95,7 +98,7 @@ async function runWhileHeld(
   const over = linkedTo(lead.signal, signal);
   const held: Held = {
     ...lead,
-    // Reading the lead's own signal notices a lease that has run out while this process was paused.
+    // Read the leadership's own signal first: its getter detects a lease that expired while this process was paused.
     get signal() {
       return lead.signal.aborted ? lead.signal : over.signal;
     },

@@ -1,4 +1,4 @@
-/** What the errors of a store mean, in words for people, and whether another attempt may help. */
+/** Translates the errors of a store into readable messages and reasons, and decides whether a retry may help. */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { LOCAL_READ_ADVICE, hasReason } from '../../base/errors.ts';
 import type { Reason } from '../../base/reasons.ts';
@@ -8,31 +8,34 @@ import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { ClientError, errorReader } from '../errors.ts';
 
-/** How errors name the caller's settings. */
+/** The names of the caller's settings, for the advice in error messages. */
 export interface Advice {
-  /** What switches TLS on for this store. Default: the usual setting. */
+  /** The setting that turns TLS on for this store. Default: the usual settings for the CA file. */
   readonly tlsSetting?: string;
-  /** What to do if the store wants a user. Default: the flags of synodctl. */
+  /** What to tell the user if the store requires a login. Default: the flags of synodctl. */
   readonly userAdvice?: string;
 }
 
-/** The connections that have led to another store since the client's own has last answered. */
+/** Tracks the connections that have led to a different store since the client's own store last answered. */
 export class OtherStores {
   readonly #connections = new Set<Connection>();
   /**
-   * All addresses did. The only one must have done so on two connections, because a balancer may have chosen one
-   * learner of another store.
+   * True if every address has led to a different store. A single address must have done so on two connections, because
+   * it may be a load balancer with just one learner of another store behind it.
    */
   #isEveryAddress = false;
   #since: number | undefined;
   #failedAt = -Infinity;
 
-  /** An attempt begins. What the client met before a pause says nothing about where its addresses lead now. */
+  /**
+   * Called at the start of an attempt. After a pause without failures, forget what was seen: the addresses may lead
+   * elsewhere by now.
+   */
   attempting(): void {
     if (this.#since !== undefined && performance.now() - this.#failedAt > 2 * DEFAULT_TIMING.backoffMsMax) this.clear();
   }
 
-  /** An attempt has failed, for whatever reason. */
+  /** Records the time of a failed attempt, whatever its cause. */
   failed(): void {
     this.#failedAt = performance.now();
   }
@@ -41,7 +44,7 @@ export class OtherStores {
     this.failed();
     this.#since ??= performance.now();
     const met = [...this.#connections.add(connection)];
-    // A client that is looking for its addresses knows none.
+    // The list is empty while the client is discovering its addresses.
     if (addresses.length > 0)
       this.#isEveryAddress = met.length > 1 && addresses.every((each) => met.some(({ address }) => address === each));
   }
@@ -54,8 +57,9 @@ export class OtherStores {
   }
 
   /**
-   * Whether another attempt should follow this error. Not if the other store may have taken the request, which its
-   * caller must hear; and not after `patienceMs`, because the remaining addresses may never answer.
+   * Whether to retry after reaching a different store. The answer is no if every address leads to one, or if that store
+   * may have executed the request, which the caller must learn. It is also no after `patienceMs`, because the remaining
+   * addresses may never answer.
    */
   mayPass(error: ClientError, patienceMs: number): boolean {
     const isTaken = error.outcome === 'unknown';
@@ -63,9 +67,9 @@ export class OtherStores {
   }
 }
 
-/** Whether an attempt elsewhere or later may succeed. */
+/** Whether a retry, at another address or later, may succeed. */
 export function mayPass(error: ClientError): boolean {
-  // Of the limits of a store, only this one passes by itself.
+  // The rate limit is the only limit of a store that clears by itself.
   if (error.code === 'RESOURCE_EXHAUSTED') return error.reason === 'too-many-requests';
   return isTransient(error) || error.reason === 'log-stopped';
 }
@@ -74,26 +78,29 @@ export function isSilentOrUnavailable(error: ClientError): boolean {
   return error.silent || error.code === 'UNAVAILABLE';
 }
 
-/** For a check before the request itself: nothing was sent yet, so the next address may be asked. */
+/**
+ * Converts the error of a check that precedes the request. The request itself was not sent, so it may go to the next
+ * address.
+ */
 export function asUnsent(error: ClientError, address: string): ClientError {
   const { message, unreachable, silent } = error;
   return new ClientError('UNAVAILABLE', message, 'none', { address, unreachable, silent, cause: error });
 }
 
-/** Also a client that came before authentication was switched on. */
+/** Whether the client must log in: its token has expired, or authentication was turned on after it connected. */
 export function isLoggedOut(error: ClientError): boolean {
   return hasReason(error, 'token-expired', 'user-required');
 }
 
-/** In which Synod says what etcd's texts cannot. */
+/** The trailer in which Synod gives a more precise cause than etcd's fixed error texts can. */
 const CAUSE_TRAILER = 'synod-cause';
 
-/** What grpc-js says of a request that it does not send. */
+/** The start of the error text of grpc-js for a request that is too large to send. */
 const TOO_LARGE = 'Attempted to send message with a size larger than';
 
 /**
- * The protocol of etcd names a refusal by a fixed sentence, and gRPC a message that is too large. They are read here
- * and nowhere else.
+ * etcd's protocol identifies each refusal only by a fixed sentence, and gRPC does the same for a message that is too
+ * large. This table is the only place that matches those texts.
  */
 const SENTENCES: readonly (readonly [RegExp, Reason])[] = [
   [/required revision has been compacted$/, 'compacted'],
@@ -116,7 +123,7 @@ function reasonIn(sentence: string): Reason | undefined {
   return SENTENCES.find(([words]) => words.test(sentence))?.[1];
 }
 
-/** What to do about some refusals. */
+/** Advice that is appended to the message of some refusals. */
 const ADVICE: Partial<Record<Reason, string>> = {
   'user-required':
     'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes), or the certificate of a user',
@@ -130,7 +137,10 @@ export function endedWatchError(cancelReason: string): ClientError {
   return new ClientError('FAILED_PRECONDITION', message, 'none').because(reasonIn(cancelReason));
 }
 
-/** Errors without etcd's prefixes. etcd names no outcome, but what it refuses has no effect. */
+/**
+ * Creates the function that turns a gRPC status into a ClientError, and strips prefixes such as `etcdserver:`. etcd
+ * reports no outcome, but a request that it refuses has had no effect.
+ */
 export function storeErrorReader(
   address: string,
   { tlsSetting, userAdvice }: Advice,
@@ -153,8 +163,8 @@ export function storeErrorReader(
 }
 
 /**
- * A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. The `read` just
- * before it may have given the reason.
+ * Adds the error of the preceding quorum probe, `read`, to a write that timed out. A learner holds a write for longer
+ * than most callers wait, so the write's own error never names the cause.
  */
 export function withHint(error: ClientError, read: ClientError | undefined): ClientError {
   if (!error.silent || read === undefined || read.silent) return error;

@@ -1,4 +1,4 @@
-/** A lease that is renewed for as long as something is held: keys, a lock, or the lead of an election. */
+/** A lease that the client keeps renewing while it holds keys, a lock, or the leadership of an election. */
 import { setMaxListeners } from 'node:events';
 import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
 import { KVService, LeaseService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
@@ -10,13 +10,16 @@ import { within } from '../waiting.ts';
 import { renewOn } from './renewals.ts';
 import type { Persistence, StoreClient } from './client.ts';
 
-/** Renewals in the time that a lease lives. */
+/** The number of renewals per time to live. */
 const RENEWALS = 3;
-/** An attempt to renew gets this part of that time, so that two addresses may be silent before the lease is lost. */
+/**
+ * The share of the time to live that one renewal attempt gets, so that two addresses can time out before the lease is
+ * lost.
+ */
 const ATTEMPT_SHARE = 0.25;
 /**
- * The last part of its time, in which a lease counts as lost: what it protects must have ended before somebody else
- * begins.
+ * The final share of the time to live in which the lease already counts as lost, so that the holder can stop its work
+ * before another holder starts.
  */
 const NOTICE_SHARE = 0.1;
 const LATE = 'the lease could not be renewed in time, and may have ended';
@@ -42,10 +45,10 @@ export class HeldLease {
     void this.#keepRenewing(askedAt);
   }
 
-  /** `ttl`: how many seconds it lives when this process is gone. */
+  /** Takes a new lease. `ttl` is how many seconds it lives without a renewal. */
   static async take(client: StoreClient, ttl: number, options: CallOptions = {}): Promise<HeldLease> {
     let askedAt = 0;
-    // A lease whose answer was lost has no keys, and ends by itself.
+    // Retrying is harmless: a lease whose response was lost has no keys, and expires by itself.
     const { ID, TTL } = await client.persist({ ...options, effect: 'none' }, (connection, tuning) => {
       askedAt = performance.now();
       return connection.unary(LeaseService.leaseGrant, { ID: 0n, TTL: BigInt(ttl) }, tuning);
@@ -54,17 +57,17 @@ export class HeldLease {
     return new HeldLease(client, ID, 1_000 * Number(TTL), askedAt);
   }
 
-  /** From then on, somebody else may hold what hangs on the lease. By `performance.now()`. */
+  /** The earliest time, by `performance.now()`, at which the lease may expire and another process may hold its lock. */
   get endsAt(): number {
     return this.#endsAt;
   }
 
   /**
-   * Aborted shortly before `endsAt`, when the store says that the lease has ended, and before it is released. The
-   * reason is a ClientError. A lost lease is not renewed any more.
+   * Aborted shortly before `endsAt`, when the store reports that the lease has ended, or just before it is released.
+   * The reason is a ClientError. A lost lease is not renewed any more.
    */
   get lost(): AbortSignal {
-    // In a process that was stopped or busy, the timer is late.
+    // Check the clock here as well, because the timer fires late in a process that was paused or busy.
     if (this.#leftMs() <= 0) this.#lose(LATE);
     return this.#lost.signal;
   }
@@ -74,8 +77,8 @@ export class HeldLease {
   }
 
   /**
-   * From now on it is also lost if this key is gone at a renewal, or was created again: the next in line has gone on
-   * then, although the lease lives.
+   * Makes the lease also count as lost if a renewal finds this key deleted or recreated. The next waiter has then taken
+   * the lock, although the lease is still alive.
    */
   guard(key: Uint8Array, created: number): void {
     this.#guarded = { key, created };
@@ -87,8 +90,8 @@ export class HeldLease {
   }
 
   /**
-   * Ends the lease, and with it all that hangs on it. If the store cannot be told, the lease ends by itself. `signal`
-   * ends only the wait.
+   * Revokes the lease, which deletes its keys. If the store cannot be reached, the lease expires by itself. `signal`
+   * ends only the caller's wait, not the revocation.
    */
   async release({ signal, timeoutMs }: CallOptions = {}): Promise<void> {
     this.#stop(new ClientError('CANCELLED', 'it was released', 'none'));
@@ -102,7 +105,7 @@ export class HeldLease {
     const isRevoked = await this.#client.cleanUp(timeoutMs, (connection, tuning) =>
       connection.unary(LeaseService.leaseRevoke, { ID: this.id }, tuning),
     );
-    // The next release tries again.
+    // Let a later call of `release` try again.
     if (!isRevoked) this.#released = undefined;
   }
 
@@ -114,8 +117,8 @@ export class HeldLease {
   async #keepRenewing(grantedAt: number): Promise<void> {
     const { signal } = this.#lost;
     const how: Persistence = { effect: 'none', signal, timeoutMs: Infinity, attemptMs: ATTEMPT_SHARE * this.#ttlMs };
-    // The store counts from a moment between the request and its answer. Only the first of the two is known to be early
-    // enough.
+    // The store starts the time to live at some moment between the request and its response. Count from the request,
+    // which is never too late.
     let askedAt = grantedAt;
     for (let dueAt = askedAt + this.#ttlMs / RENEWALS; !signal.aborted;) {
       await sleep(realClock, Math.max(0, dueAt - performance.now()), signal);
@@ -131,16 +134,19 @@ export class HeldLease {
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (this.isLost) return;
-        // The client now reaches only another store, where others can take the same lock.
+        // The client can only reach a different store, where others can take the same lock.
         if (error.reason === 'other-store') this.#markEnded(`the lease cannot be renewed (${error.message})`);
-        // Whatever one learner refuses, the lease lives until its time is over.
+        // A refusal by one learner does not end the lease, so try the next address until the time to live is over.
         else this.#client.skip();
         dueAt = performance.now() + NOTICE_SHARE * this.#ttlMs;
       }
     }
   }
 
-  /** False if the store does not tell before the next renewal. */
+  /**
+   * Whether the guarded key was deleted or recreated. Returns false if the store does not answer before the next
+   * renewal is due.
+   */
   async #isKeyGone(how: Persistence): Promise<boolean> {
     if (this.#guarded === undefined) return false;
     const { key, created } = this.#guarded;
@@ -166,7 +172,7 @@ export class HeldLease {
     this.#awaitEnd();
   }
 
-  /** A lease can live longer than one timer waits. */
+  /** Sets the timer that marks the lease as lost, in several steps if the wait exceeds the maximum delay of a timer. */
   #awaitEnd(): void {
     const leftMs = Math.max(0, this.#leftMs());
     this.#end =

@@ -1,4 +1,6 @@
-/** Ranges of keys, read page by page at one revision: however many there are, only a page is in memory. */
+/**
+ * Reads ranges of keys page by page at one revision, so that only one page is in memory however many keys there are.
+ */
 import { after } from '../../base/bytes.ts';
 import { hasReason } from '../../base/errors.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
@@ -6,7 +8,10 @@ import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import type { StoreClient } from './client.ts';
 
-/** As etcd has it: an empty end stands for one key, and one zero byte for all from `key` on. */
+/**
+ * A key range in etcd's form. An empty `rangeEnd` means just `key`, and a single zero byte means all keys from `key`
+ * on.
+ */
 export interface Span {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -14,20 +19,23 @@ export interface Span {
 
 export interface Page {
   readonly kvs: readonly KeyValue[];
-  /** At which all pages are read. */
+  /** The revision at which all pages are read. */
   readonly revision: bigint;
 }
 
 export interface PageOptions {
-  /** 0: the present one. */
+  /** The revision to read at; 0 means the current one. */
   readonly revision?: bigint;
   readonly limit?: number;
   readonly keysOnly?: boolean;
-  /** Answered by the member that is asked alone, which may be behind. */
+  /** Makes the reads serializable: the called member answers without a quorum, and may be behind. */
   readonly local?: boolean;
-  /** Gets the keys whose values are too large for a message. Default: one of them is an error. */
+  /**
+   * Called with each key whose value is too large for a gRPC message, which is then skipped. Default: such a key is an
+   * error.
+   */
   readonly onTooLarge?: (key: Uint8Array) => void;
-  /** Reads one page. Default: each address is asked once. */
+  /** Reads one page. Default: `client.call`, which tries each address once. */
   readonly readPage?: (request: RangeRequest) => Promise<RangeResponse>;
 }
 
@@ -37,15 +45,15 @@ export const ALL_KEYS: Span = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0
 const FIRST_KEYS = 100;
 const KEYS_MAX = 10_000;
 const PAGE_BYTES = 1024 * 1024;
-/** Of a key in an answer, besides the key and its value. */
+/** The estimated bytes that each key adds to a response, besides the key and its value. */
 const KEY_BYTES = 32;
 
-/** One key, or all that begin so. */
+/** Returns the range of one key, or of all keys with this prefix. */
 export function spanOf(key: Uint8Array, isPrefix: boolean): Span {
   if (!isPrefix) return { key, rangeEnd: ONE_KEY };
   let length = key.length;
   while (key[length - 1] === 255) length--;
-  // A copy, also of a Buffer.
+  // Copy with `Uint8Array.from`, because `slice` on a Buffer would share the caller's memory.
   const rangeEnd = Uint8Array.from(key.subarray(0, length));
   const last = rangeEnd[length - 1];
   if (last === undefined) return { key: key.length === 0 ? ALL_KEYS.key : key, rangeEnd: ALL_KEYS.rangeEnd };
@@ -108,7 +116,7 @@ export async function* readPages(
   }
 }
 
-/** A key as a text, for maps and sets. */
+/** Converts a key losslessly to a string, for use in maps and sets. */
 export function nameOf(key: Uint8Array): string {
   return Buffer.from(key).toString('latin1');
 }

@@ -1,6 +1,7 @@
 /**
- * Locks and elections, as etcd has them: everybody writes the key `NAME/LEASE`, and the key that was made first holds
- * the lock. The client waits by itself, without the Lock service, so that it keeps its place when a learner goes away.
+ * Locks and elections with etcd's layout: each contender writes the key `NAME/LEASE`, and the oldest key holds the
+ * lock. The client does the waiting itself instead of calling etcd's Lock service, so that it keeps its place when a
+ * learner fails.
  */
 import { hasReason } from '../../base/errors.ts';
 import { realClock } from '../../process/clock.ts';
@@ -27,10 +28,10 @@ const SILENT = 'the store granted a lease, but gave no place in line before the 
 export interface Acquired {
   readonly lease: HeldLease;
   readonly key: Uint8Array;
-  /** The revision that made the key. Each holder has a greater one than those before it. */
+  /** The fencing token: the revision that created the key. Each holder has a greater one than all earlier holders. */
   readonly token: number;
   /**
-   * A revision at which the lock was held. It grows from holder to holder, too, but cannot be compared with a token.
+   * A revision at which the lock was held. It also grows from holder to holder, but must not be compared with a token.
    */
   readonly revision: number;
 }
@@ -38,25 +39,25 @@ export interface Acquired {
 export interface LockRequest {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
-  /** Of the lease. Seconds. */
+  /** The time to live of the lease, in seconds. */
   readonly ttl: number;
-  /** The error when `timeoutMs` is over while somebody is ahead. */
+  /** Creates the error for when `timeoutMs` passes while another contender is ahead. */
   readonly taken: () => ClientError;
 }
 
-/** All keys of a lock or an election. */
+/** Returns the key range of all contenders for a lock or an election. */
 export function lineOf(name: Uint8Array): Span {
   return spanOf(Buffer.concat([name, Buffer.from('/')]), true);
 }
 
-/** The request for the key that holds the lock. */
+/** Returns the request that reads the oldest key, which holds the lock. */
 export function firstOf(name: Uint8Array): RangeRequest {
   return RangeRequest.fromPartial({ ...lineOf(name), limit: 1n, sortTarget: Target.CREATE, sortOrder: Order.ASCEND });
 }
 
 /**
- * Waits for the lock; without `timeoutMs` for ever, once the store has answered this client. If it rejects, the place
- * in line is given back.
+ * Waits for the lock. Without `timeoutMs`, it waits indefinitely once the store has answered this client. If it
+ * rejects, it gives up its place in the queue.
  */
 export async function acquire(client: StoreClient, request: LockRequest, options: CallOptions): Promise<Acquired> {
   const end = performance.now() + (options.timeoutMs ?? Infinity);
@@ -67,7 +68,7 @@ export async function acquire(client: StoreClient, request: LockRequest, options
       if (acquired !== undefined) return acquired;
     } catch (error) {
       void lease.release();
-      // Whatever was written is deleted with the lease, now or at its end.
+      // The outcome is none: any key that was written is deleted with the lease, by this release or at its expiry.
       throw error instanceof ClientError ? error.withOutcome('none') : error;
     }
     void lease.release();
@@ -75,7 +76,7 @@ export async function acquire(client: StoreClient, request: LockRequest, options
   }
 }
 
-/** Undefined if the lease or the key was lost meanwhile. */
+/** Joins the queue, and waits to be first. Returns undefined if the lease or the key was lost in the meantime. */
 async function waitInQueue(
   client: StoreClient,
   { name, value, taken }: LockRequest,
@@ -112,8 +113,8 @@ async function waitInQueue(
 }
 
 /**
- * Writes the key, and returns the revision that made it. If an attempt that got no answer has written it, the next one
- * finds it.
+ * Creates the contender's key, and returns the revision that created it. It is safe to retry: if an unanswered attempt
+ * has created the key, the next attempt reads it.
  */
 async function enter(client: StoreClient, key: Uint8Array, put: RequestOp, how: Persistence): Promise<number> {
   const request = { compare: [toCompare({ key, createRevision: 0 })], success: [put], failure: [toRangeOp({ key })] };
@@ -121,7 +122,7 @@ async function enter(client: StoreClient, key: Uint8Array, put: RequestOp, how: 
   return Number(answer.succeeded ? answer.header?.revision : foundBy(answer)?.createRevision);
 }
 
-/** At one revision: whether the key is still in line, and which one is right before it. */
+/** Reads in one transaction whether the key is still in the queue, and which key is directly ahead of it. */
 async function lookAhead(
   client: StoreClient,
   name: Uint8Array,

@@ -1,4 +1,4 @@
-/** Renewals of leases, over a stream that lasts for one round of them. */
+/** Renews leases. Each round of renewals uses a short-lived stream of its own. */
 import type { Connection } from '../../rpc/connection.ts';
 import type { CallTuning } from '../../rpc/tuning.ts';
 import { LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
@@ -6,12 +6,12 @@ import type { LeaseKeepAliveResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, messagesOf } from '../errors.ts';
 import type { StoreClient } from './client.ts';
 
-/** Renews leases, and returns how many seconds each lives again; 0 for one that has ended. */
+/** Renews leases, and returns the new time to live of each in seconds, or 0 for a lease that has expired. */
 export function renewLeases(client: StoreClient, ids: readonly bigint[], timeoutMs: number): Promise<number[]> {
   return client.using((connection) => renewOn(connection, ids, { timeoutMs }), true);
 }
 
-/** The same, as one attempt. */
+/** Makes one attempt of `renewLeases` on the given connection. */
 export async function renewOn(connection: Connection, ids: readonly bigint[], tuning: CallTuning): Promise<number[]> {
   const stream = connection.bidi(LeaseService.leaseKeepAlive, tuning);
   const cancel = (): void => {

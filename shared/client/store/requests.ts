@@ -1,6 +1,6 @@
 /**
- * From what programs say to the messages of etcd, and back. What cannot be meant causes a TypeError before anything is
- * sent.
+ * Converts the public conditions and operations to etcd's messages, and etcd's key-values back. An invalid argument
+ * throws a TypeError before anything is sent.
  */
 import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { Compare, Compare_CompareTarget as Target, PutRequest, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
@@ -30,7 +30,7 @@ export function encodeKey(key: string | Uint8Array, what = 'key'): Uint8Array {
   return bytes;
 }
 
-/** One key, or all that begin so. The empty prefix stands for all keys. */
+/** Returns the range of one key, or of all keys with this prefix. The empty prefix means all keys. */
 export function spanFor(key: string | Uint8Array, isPrefix = false): Span {
   return spanOf(isPrefix ? encodeArgument(key, 'prefix') : encodeKey(key), isPrefix);
 }
@@ -44,7 +44,7 @@ export function toCompare(condition: Condition): Compare {
   });
   if (value !== undefined)
     compares.push({ target: Target.VALUE, targetUnion: { $case: 'value', value: encodeArgument(value) } });
-  // An undefined revision must not turn a compare-and-set into a plain write.
+  // Reject a condition whose only field is undefined, which would turn a compare-and-set into an unconditional write.
   if (compares.length !== 1)
     throw new TypeError('a condition needs exactly one of modRevision, createRevision, version and value');
   return Compare.fromPartial({ ...compares[0], key: encodeKey(key) });
@@ -54,7 +54,7 @@ export function toRequestOp(operation: Operation): RequestOp {
   if (Object.hasOwn(operation, 'delete')) {
     const given = operation as DeleteOperation;
     checkOptions('a delete', given, DELETE);
-    // An empty prefix may be a variable that was not set, and would delete everything.
+    // `encodeKey` rejects an empty prefix, which may come from an unset variable and would delete every key.
     const span = spanOf(encodeKey(given.delete), given.prefix ?? false);
     return { request: { $case: 'requestDeleteRange', value: { ...span, prevKv: false } } };
   }
@@ -73,7 +73,7 @@ export function toRangeOp(range: Partial<RangeRequest>): RequestOp {
   return { request: { $case: 'requestRange', value: RangeRequest.fromPartial(range) } };
 }
 
-/** The first key that the first operation of a transaction has read. */
+/** Returns the first key that the first operation of a transaction has read, if that operation was a read. */
 export function foundBy({ responses: [first] }: TxnResponse): WireKeyValue | undefined {
   return first?.response?.$case === 'responseRange' ? first.response.value.kvs[0] : undefined;
 }

@@ -1,7 +1,8 @@
 /**
- * Finds a silent learner before pings do. They wait 10 s, because on a slow link their answers come behind large
- * values. A small call has the same trouble, so a client whose call was only late leaves the matter to the pings for a
- * while: each move begins a revision anew.
+ * Detects an unresponsive learner with a small call, sooner than keepalive pings would. Pings wait 10 s, because on a
+ * slow link their replies queue behind large values. The small call can be delayed in the same way, so after a reply
+ * that was merely late, detection is left to the pings for a while. Otherwise a watch would keep moving, and each move
+ * restarts the transfer of its current revision.
  */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { isTransient } from '../../base/retry.ts';
@@ -11,9 +12,9 @@ import type { Clock } from '../../base/clock.ts';
 import { ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 
-/** After so long without an answer, an address counts as silent. Milliseconds. */
+/** An address counts as silent after this many milliseconds without a reply. */
 export const SILENT_MS = 2 * DEFAULT_TIMING.tickMs;
-/** How long a link counts as slow after a late answer. Milliseconds. */
+/** For this many milliseconds after a late reply, the link counts as slow and is not checked. */
 export const SLOW_FOR_MS = 10 * DEFAULT_TIMING.idleMs;
 
 type Asked = Pick<Connection, 'unary'>;
@@ -21,7 +22,7 @@ type Asked = Pick<Connection, 'unary'>;
 export class Silence {
   readonly #closed: AbortSignal;
   readonly #clock: Clock;
-  /** All watches of a connection share one call. */
+  /** The check in progress on each connection, which all its watches share. */
   readonly #checks = new Map<Asked, Promise<boolean>>();
   #slowUntil = -Infinity;
 
@@ -30,7 +31,7 @@ export class Silence {
     this.#clock = clock;
   }
 
-  /** Resolves with true if the connection should be left. It never rejects. */
+  /** Resolves with true if the connection is silent and should be abandoned. Never rejects. */
   check(connection: Asked): Promise<boolean> {
     if (this.#clock.now() < this.#slowUntil) return Promise.resolve(false);
     const check = this.#checks.get(connection) ?? this.#ask(connection).finally(() => this.#checks.delete(connection));
@@ -48,7 +49,7 @@ export class Silence {
       const end = (isAnswered: boolean): void => {
         if (isAnswered && isLate) this.#slowUntil = this.#clock.now() + SLOW_FOR_MS;
         cancel();
-        // A connection that breaks ends its watches by itself.
+        // Not silent: either a reply came, or the connection broke, which ends its watches anyway.
         resolve(false);
       };
       connection

@@ -1,4 +1,7 @@
-/** What a consumer follows: the entries of a log, or the events of a state machine. Neither skips what is no longer kept. */
+/**
+ * The sources that a consumer can read: the entries of a log, or the events of a state machine. Both throw instead of
+ * skipping items that have been discarded.
+ */
 import { hasReason } from '../../base/errors.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { isTransient, retry } from '../../base/retry.ts';
@@ -14,19 +17,25 @@ import { callBackoff } from '../retry.ts';
 import type { CallOptions, Entry, Page, ReadOptions, Stream, SubscribeOptions } from '../types.ts';
 
 export interface Source<Item> {
-  /** Its part of the key of a position. */
+  /** The source's name in the key that stores a consumer's position. */
   readonly name: string;
-  /** What a position counts, for people. */
+  /** The unit of a position, for error messages. */
   readonly unit: 'slot' | 'event';
   itemsFrom(position: number, signal: AbortSignal): AsyncIterable<Item>;
   positionOf(item: Item): number;
-  /** Tells an item from all others, also from those of other clusters. It has only letters, digits and underscores. */
+  /**
+   * Returns a fingerprint that distinguishes an item from all others, even those of other clusters. It has only
+   * letters, digits and underscores.
+   */
   markOf(item: Item): string;
-  /** Why the item at this position is not the one with this mark. Undefined if it is, or is no longer kept. */
+  /**
+   * Returns a message if the item at this position has a different mark. Returns undefined if it matches or has been
+   * discarded.
+   */
   findMismatch(position: number, mark: string, options: CallOptions): Promise<string | undefined>;
 }
 
-/** What a source needs of the client. */
+/** The methods of the client that a source uses. */
 export interface Learners {
   subscribe(log: string, options: SubscribeOptions): Stream<Entry>;
   read(log: string, options: ReadOptions): Promise<Pick<Page, 'entries' | 'first'>>;
@@ -50,7 +59,8 @@ export function logSource(learners: Learners, log: string): Source<Entry> {
     positionOf: ({ slot }) => slot,
     markOf,
     async *itemsFrom(from, signal) {
-      // A subscription from 0 begins at the first slot that is kept. Only with all entries does it show which one that is.
+      // A subscription from slot 0 silently starts at the first retained slot. Ask for all entries, including no-ops,
+      // so that the first one reveals whether the log was trimmed.
       let isFirst = from === 0;
       for await (const entry of learners.subscribe(log, { from, all: from === 0, signal })) {
         if (isFirst && entry.slot > 0) throw missedError(`the slots of log "${log}"`, entry.slot);
@@ -59,16 +69,17 @@ export function logSource(learners: Learners, log: string): Source<Entry> {
       }
     },
     async findMismatch(slot, mark, options) {
-      // A read takes no infinite limit.
+      // `read` does not accept an infinite time limit.
       const limit = options.timeoutMs === Infinity ? { timeoutMs: MS_MAX } : {};
       try {
         const { entries, first } = await learners.read(log, { ...options, ...limit, from: slot, to: slot + 1 });
         if (first > slot || entries.some((entry) => markOf(entry) === mark)) return undefined;
       } catch (error) {
-        // The entry is trimmed, or the log has stopped. If that matters, the subscription says so.
+        // The entry is trimmed, or the log has stopped. If that affects the consumer, its subscription reports it.
         if (error instanceof ClientError && ['OUT_OF_RANGE', 'FAILED_PRECONDITION'].includes(error.code))
           return undefined;
-        // A log that was ended is NOT_FOUND, too.
+        // A log that does not exist counts as a mismatch. Check the reason, because a log that was ended also has the
+        // code NOT_FOUND.
         if (!hasReason(error, 'no-such-log')) throw error;
       }
       return `slot ${slot} of log "${log}" does not hold the entry that this consumer committed there`;
@@ -77,7 +88,7 @@ export function logSource(learners: Learners, log: string): Source<Entry> {
 }
 
 export function eventSource<Event>(learners: Learners, machine: string, closed: AbortSignal): Source<Emitted<Event>> {
-  /** It waits through an outage, as a subscription does. */
+  /** Reads a page of events, and keeps retrying through an outage, as a subscription does. */
   const readPage = async (from: number, signal?: AbortSignal): Promise<EventPage<Event> & { applied: number }> => {
     const next = (error: SynodError): 'later' | 'never' => (isTransient(error) && !closed.aborted ? 'later' : 'never');
     const { answer, applied } = await retry(
@@ -91,7 +102,7 @@ export function eventSource<Event>(learners: Learners, machine: string, closed: 
     try {
       await commands.next();
     } catch (error) {
-      // Many commands have come since, so there is something to look at.
+      // The slot is already trimmed, so many commands have run since, and there may be new events to read.
       if (!hasReason(error, 'values-dropped')) throw error;
     } finally {
       await commands.return();

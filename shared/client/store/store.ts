@@ -1,4 +1,4 @@
-/** Keys and values for programs: reads, writes, and their changes. */
+/** The public key-value API: reads, writes and watches. */
 import { Event_EventType } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
@@ -68,7 +68,7 @@ export function createStore(client: StoreClient): Store {
   };
 }
 
-/** A linearizable read. */
+/** Makes a linearizable read, with retries. */
 export function read(client: StoreClient, range: Partial<RangeRequest>, options: CallOptions): Promise<RangeResponse> {
   return client.ask(KVService.range, RangeRequest.fromPartial(range), { ...options, effect: 'none' });
 }
@@ -77,7 +77,8 @@ export function watchKeys(client: StoreClient, key: string | Uint8Array, options
   checkOptions('watch', options, WATCH);
   const span = spanFor(key, options.prefix);
   return createStream([options.signal], async function* (signal) {
-    // A learner that is behind would take an earlier revision for the present one.
+    // Get the current revision with a linearizable read. A watch "from now" at a learner that is behind would start at
+    // an older revision.
     const { header } = await read(client, { key: span.key, countOnly: true }, { ...options, signal });
     const from = BigInt(options.from ?? Number(header?.revision) + 1);
     for await (const { type, kv } of follow(client, span, { from, signal })) {
@@ -96,7 +97,7 @@ export function watchLatest(
   checkOptions('latest', options, CALL);
   const span = spanFor(key);
   return createStream([options.signal], async function* (signal) {
-    /** The revision of the value that was told last; 0 for none. */
+    /** The revision of the value that was yielded last; 0 if the key did not exist. */
     let yieldedRevision: bigint | undefined;
     for (let limit = options; ; limit = { timeoutMs: Infinity }) {
       const { kvs, header } = await read(client, span, { ...limit, signal });

@@ -1,4 +1,4 @@
-/** The store for programs, and what is built on it: leases, locks, elections and consumers. */
+/** The public types of the store, and of what is built on it: leases, locks, elections and consumers. */
 import type { Machine } from '../machine/types.ts';
 import type { CallOptions, Entry, Stream } from '../types.ts';
 
@@ -6,13 +6,13 @@ import type { CallOptions, Entry, Stream } from '../types.ts';
 export interface KeyValue {
   /** The key, read as UTF-8. */
   readonly key: string;
-  /** The key as it is stored, for keys that are no text. */
+  /** The key as it is stored, for keys that are not text. */
   readonly keyBytes: Uint8Array;
   /** The value as it is stored. */
   readonly value: Uint8Array;
   /** The value, read as UTF-8. */
   readonly text: string;
-  /** How often the key was written since it was created: 1 at first. */
+  /** The number of writes to the key since its creation, starting at 1. */
   readonly version: number;
   /** The revision that created the key. The revision of a store rises with each change of its keys. */
   readonly createRevision: number;
@@ -20,15 +20,15 @@ export interface KeyValue {
   readonly modRevision: number;
 }
 
-/** A condition of a transaction: a key, and exactly one of the other fields, which must equal that of the key. */
+/** A condition of a transaction. It has a key and exactly one of the other fields, which is compared for equality. */
 export interface Condition {
-  /** The key that is looked at. */
+  /** The key to check. */
   readonly key: string | Uint8Array;
   /** The key was last written at this revision. 0: it does not exist. */
   readonly modRevision?: number;
   /** The key was created at this revision. 0: it does not exist. */
   readonly createRevision?: number;
-  /** The key was written so many times. 0: it does not exist. */
+  /** The key has been written exactly this many times. 0: it does not exist. */
   readonly version?: number;
   /** The key exists and has this value. */
   readonly value?: string | Uint8Array;
@@ -48,7 +48,7 @@ export interface PutOperation {
 export interface DeleteOperation {
   /** The key. It must not be empty. */
   readonly delete: string | Uint8Array;
-  /** Delete all keys that begin so. Default false. */
+  /** Delete all keys with this prefix. Default false. */
   readonly prefix?: boolean | undefined;
 }
 
@@ -60,11 +60,11 @@ export type Operation = PutOperation | DeleteOperation;
  * only once.
  */
 export interface Transaction {
-  /** All of these must hold. Default: none. */
+  /** The conditions, which must all hold. Default: none. */
   readonly if?: readonly Condition[];
-  /** What is done if they hold. Default: nothing. */
+  /** The operations that run if all conditions hold. Default: none. */
   readonly then?: readonly Operation[];
-  /** What is done if one does not. Default: nothing. */
+  /** The operations that run if a condition does not hold. Default: none. */
   readonly else?: readonly Operation[];
 }
 
@@ -76,7 +76,7 @@ export interface PutOptions extends CallOptions {
 
 /** The options of `store.delete`. */
 export interface DeleteOptions extends CallOptions {
-  /** Delete all keys that begin so. Default false. */
+  /** Delete all keys with this prefix. Default false. */
   readonly prefix?: boolean;
 }
 
@@ -99,10 +99,10 @@ export interface Transacted extends Written {
 }
 
 /**
- * Keys and values: the same that `etcdctl` and `synodctl kv` show. Strings are stored as UTF-8. Reads are linearizable,
- * and go on at another learner if one fails. A write goes to another learner only if it cannot have taken effect. If
- * its learner dies before it answers, the write rejects with outcome unknown: a second write could undo what somebody
- * else has written since.
+ * The keys and values that `etcdctl` and `synodctl kv` show too. Strings are stored as UTF-8. Reads are linearizable,
+ * and are retried at another learner if one fails. A write is retried only if it cannot have taken effect. If its
+ * learner dies before it answers, the write rejects with outcome unknown, because sending it again could overwrite what
+ * another client has written since.
  */
 export interface Store {
   /**
@@ -147,8 +147,8 @@ export interface Store {
   ): Promise<Next>;
 
   /**
-   * Reads all keys that begin with a prefix, in the order of their bytes, as they were at one revision. The array has
-   * that as its `revision`: a watch from the next one tells all later changes.
+   * Reads all keys with a prefix, in byte order, as they were at one revision. The array's `revision` property holds
+   * that revision, so a watch from the next one delivers all later changes.
    *
    * @example
    * ```js
@@ -160,8 +160,8 @@ export interface Store {
   list(prefix: string | Uint8Array, options?: CallOptions): Promise<KeyValue[] & { readonly revision: number }>;
 
   /**
-   * Deletes a key, or all keys with a prefix. A key that does not exist is no error. All go at one revision;
-   * more than a million are refused.
+   * Deletes a key, or all keys with a prefix, at one revision. A missing key is not an error. Deleting more than a
+   * million keys is refused.
    *
    * @example
    * ```js
@@ -190,22 +190,22 @@ export interface Store {
 
 /** The options of `watch`. `signal` ends the loop. `timeoutMs` limits only the wait for the store's first answer. */
 export interface WatchOptions extends CallOptions {
-  /** Watch all keys that begin so. Default false. */
+  /** Watch all keys with this prefix. Default false. */
   readonly prefix?: boolean;
   /**
-   * The first revision whose changes are told. Default: the next one when the store gets the watch, which is some time
-   * after the loop has begun. To miss nothing, give the revision of a `list` plus 1, or use `latest`.
+   * The first revision whose changes are delivered. Default: the next revision when the store receives the watch, which
+   * is some time after the loop has begun. To miss nothing, give the revision of a `list` plus 1, or use `latest`.
    */
   readonly from?: number;
 }
 
 /** A change of one key. */
 export interface Change {
-  /** `delete` is also told when a key goes with its lease. */
+  /** The kind of change. A key that is removed because its lease ends also gives a `delete`. */
   readonly type: 'put' | 'delete';
   /** The key, read as UTF-8. */
   readonly key: string;
-  /** The key as it is stored, for keys that are no text. */
+  /** The key as it is stored, for keys that are not text. */
   readonly keyBytes: Uint8Array;
   /** The new value; empty for a delete. */
   readonly value: Uint8Array;
@@ -218,9 +218,9 @@ export interface Change {
 /** The options of `election`. */
 export interface ElectionOptions {
   /**
-   * How long the lease outlives a process that dies or is cut off. Milliseconds, default 10,000. It is rounded up to
-   * whole seconds, and a store grants at least 2 by default. If the cluster decides nothing for more than about half of
-   * it, the holder may lose the lease.
+   * The time to live: how long the lease outlasts a process that dies or is cut off. Milliseconds, default 10,000. It
+   * is rounded up to whole seconds, and a store grants at least 2 by default. If the cluster is unavailable for more
+   * than about half of this time, the holder may lose the lease.
    */
   readonly ttlMs?: number;
 }
@@ -233,18 +233,19 @@ export interface LeaseOptions extends ElectionOptions, CallOptions {}
 
 /** A lease that the client renews until it is released or lost. `await using` releases it. */
 export interface Lease extends AsyncDisposable {
-  /** In hexadecimal, as `etcdctl` and `synodctl kv lease` show it. */
+  /** The lease id in hexadecimal, as `etcdctl` and `synodctl kv lease` show it. */
   readonly id: string;
   /**
-   * Aborted when the lease may be lost or is released; its `reason` is a ClientError with the cause. Without an answer
-   * to its renewals, that is a tenth of `ttlMs` before the store can end it. If somebody revokes it, that is at the
-   * next renewal, up to a third of `ttlMs` later, unless a lease with the same id was granted meanwhile.
+   * Aborted when the lease may be lost or is released; its `reason` is a ClientError with the cause. If renewals get no
+   * answer, it is aborted a tenth of `ttlMs` before the store can expire the lease. If another client revokes the
+   * lease, it is aborted at the next renewal, up to a third of `ttlMs` later, unless a lease with the same id was
+   * granted meanwhile.
    */
   readonly signal: AbortSignal;
 
   /**
-   * Ends the lease and deletes its keys. If the store cannot be reached, it resolves all the same, and the lease ends
-   * after `ttlMs`.
+   * Ends the lease and deletes its keys. If the store cannot be reached, it still resolves, and the lease expires after
+   * `ttlMs`.
    *
    * @example
    * ```js
@@ -257,18 +258,19 @@ export interface Lease extends AsyncDisposable {
   release(options?: CallOptions): Promise<void>;
 }
 
-/** What the holder of a lock and the leader of an election have. `await using` gives it up. */
+/** A held lock or the leadership of an election. `await using` releases it. */
 export interface Held extends AsyncDisposable {
   /**
-   * The fencing token: greater than that of every earlier holder. A resource outside the store should refuse a lower
-   * one than it has seen.
+   * The fencing token, which is greater than that of every earlier holder. A resource outside the store should refuse
+   * any token lower than the highest it has seen.
    */
   readonly token: number;
-  /** A condition for transactions that holds only as long as this is held. */
+  /** A condition for transactions that is true only while this lock or leadership is held. */
   readonly held: Condition;
   /**
-   * Aborted when it may be lost or is given up, as the signal of a `Lease` is, and at the next renewal if somebody
-   * deletes its key. A process that is paused hears of it too late, so protect writes with `held` or `token` as well.
+   * Aborted when the lock or leadership may be lost or is released, like the signal of a `Lease`, and also at the next
+   * renewal after its key is deleted. A paused process notices this too late, so protect writes with `held` or `token`
+   * as well.
    */
   readonly signal: AbortSignal;
 }
@@ -276,8 +278,8 @@ export interface Held extends AsyncDisposable {
 /** A lock that is held. */
 export interface Lock extends Held {
   /**
-   * Lets the next in line have the lock. If the store cannot be reached, it resolves all the same, and the lock is free
-   * after `ttlMs`.
+   * Releases the lock to the next waiter. If the store cannot be reached, it still resolves, and the lock is free after
+   * `ttlMs`.
    *
    * @example
    * ```js
@@ -289,10 +291,10 @@ export interface Lock extends Held {
   release(options?: CallOptions): Promise<void>;
 }
 
-/** The lead of an election, as its leader has it. */
+/** The leadership of an election, as `campaign` returns it to the winner. */
 export interface Leadership extends Held {
   /**
-   * Lets the next candidate lead. If the store cannot be reached, it resolves all the same, and the lead ends after
+   * Lets the next candidate lead. If the store cannot be reached, it still resolves, and the leadership ends after
    * `ttlMs`.
    *
    * @example
@@ -306,16 +308,17 @@ export interface Leadership extends Held {
   resign(options?: CallOptions): Promise<void>;
 }
 
-/** The leader of an election, as everybody sees it: `value` and `text` are what it has campaigned with. */
+/** The leader of an election, as any client sees it. `value` and `text` are the value that it passed to `campaign`. */
 export interface Leader extends KeyValue {
-  /** Its fencing token. */
+  /** The leader's fencing token. */
   readonly token: number;
 }
 
 /** An election. Candidates lead one after the other, in the order in which they came. */
 export interface Election {
   /**
-   * Waits until this candidate leads, as `lock` waits for a lock. `value` tells others who that is.
+   * Waits until this candidate leads, in the same way as `lock` waits for a lock. `value` identifies the candidate to
+   * others.
    *
    * @example
    * ```js
@@ -358,8 +361,9 @@ export interface Election {
   leader(options?: CallOptions): Promise<Leader | undefined>;
 
   /**
-   * The present leader, then each new one; undefined while there is none. A leader that has gone before the loop asks
-   * again is left out. `signal` ends the loop. `timeoutMs` limits only the wait for the store's first answer.
+   * Streams the current leader, and then each new one; undefined while there is none. A leader that comes and goes
+   * between two iterations is skipped. `signal` ends the loop. `timeoutMs` limits only the wait for the store's first
+   * answer.
    *
    * @example
    * ```js
@@ -377,21 +381,21 @@ export interface Election {
 
 /** The options of `consumer`. */
 export interface ConsumerOptions {
-  /** The log that it reads. */
+  /** The log to read. */
   readonly log: string;
   /** The first slot, as long as no position is stored. Default 0. */
   readonly from?: number;
-  /** Ends its loops. */
+  /** Ends all loops over the consumer. */
   readonly signal?: AbortSignal;
 }
 
 /** The options of `consumer` for the events of a machine. */
 export interface EventConsumerOptions<Definition> {
-  /** The machine whose events it reads. */
+  /** The machine whose events are read. */
   readonly events: Machine<Definition>;
   /** The number of the first event, as long as no position is stored. Default 0. */
   readonly from?: number;
-  /** Ends its loops. */
+  /** Ends all loops over the consumer. */
   readonly signal?: AbortSignal;
 }
 
@@ -399,23 +403,24 @@ export interface EventConsumerOptions<Definition> {
 export interface CommitOptions extends CallOptions {
   /** Further conditions of the commit. Default: none. */
   readonly if?: readonly Condition[];
-  /** What is done in the same step as the commit, and so once for the entry. Default: nothing. */
+  /** Operations that run atomically with the commit, and so exactly once for the entry. Default: none. */
   readonly then?: readonly Operation[];
 }
 
 /**
- * A reader of a log that goes on where it stopped. Each `for await` over it begins at the stored position. Entries
- * after that position come again after a crash, so only what a commit does in `then` happens exactly once. `await
- * using` ends its loops.
+ * A reader of a log that resumes where it stopped. Each `for await` over it begins at the stored position. After a
+ * crash, entries after that position are delivered again, so only the operations in a commit's `then` happen exactly
+ * once. `await using` ends its loops.
  */
 export interface Consumer<Item = Entry> extends AsyncIterable<Item>, AsyncDisposable {
   /**
-   * Stores the position after an entry of its loop, and does the operations of `then` in the same step. It is repeated
-   * safely if a learner dies. The position passes all earlier entries, too, so commit in the order of the loop.
+   * Stores the position after an entry from this consumer's loop, and runs the operations of `then` in the same
+   * transaction. It is retried safely if a learner dies. The new position also covers all earlier entries, so commit in
+   * the order of the loop.
    *
    * Resolves with false, and changes nothing, if another process with this name has moved the position, if the entry is
-   * committed already, or if a condition of `if` does not hold. The loop then goes on at the stored position, which may
-   * be this entry again.
+   * committed already, or if a condition of `if` does not hold. The loop then continues at the stored position, which
+   * may be this entry again.
    *
    * After an error, commit the same entry again. Until that succeeds, the commit of a later entry resolves with false,
    * so that no effect is lost.

@@ -1,4 +1,4 @@
-/** Reads, changes and writes a JSON value, and begins again if somebody else has written it in between. */
+/** A read-modify-write of a JSON value, which starts again if another client has written the key in between. */
 import { messageOf } from '../../base/errors.ts';
 import { sleep } from '../../base/retry.ts';
 import { decodeSoundText } from '../../base/text.ts';

@@ -1,4 +1,4 @@
-/** The changes of keys, as they come or as they are still stored. */
+/** Watches keys for past and future changes, and resumes at another address after a failure. */
 import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { hasReason } from '../../base/errors.ts';
 import { sleep } from '../../base/retry.ts';
@@ -18,38 +18,41 @@ import type { Span } from './keys.ts';
 import { endedWatchError } from './errors.ts';
 
 export interface WatchOptions {
-  /** 0: from now on. */
+  /** The first revision; 0 means from now on. */
   readonly from: bigint;
-  /** Ends once everything up to this revision was told. */
+  /** The watch ends once all changes up to this revision have been delivered. */
   readonly until?: bigint;
-  /** Whether each event has the key as it was before. Default false. */
+  /** Whether each event includes the previous value of its key. Default false. */
   readonly prevKv?: boolean;
   readonly signal: AbortSignal;
 }
 
-/** How often a store is asked whether it has told everything: etcd does not answer while it has not. Milliseconds. */
+/**
+ * Milliseconds between progress requests for a watch with `until`. They must be repeated, because etcd ignores them
+ * until the watch has caught up.
+ */
 const ASK_MS = 2 * DEFAULT_TIMING.heartbeatMs;
 /**
- * The same for a watch without an end. One that goes on from its last change, long ago, would find that revision
- * compacted.
+ * Milliseconds between progress requests for a watch without an end. They keep its resume revision recent: resuming
+ * from a change long ago would find that revision compacted.
  */
 const ASK_IDLE_MS = 2 * DEFAULT_TIMING.tickMs;
 /**
- * Each watch is a stream, and a connection carries 1,024. With all of them taken, renewals and calls would wait for
- * ever (R14).
+ * The maximum number of open watches per client. R14: each watch is a stream, and a connection carries 1,024 streams.
+ * If watches took them all, lease renewals and other calls would wait forever.
  */
 export const WATCHES_MAX = 400;
 const TOO_MANY = `this client has ${String(WATCHES_MAX)} watches open (the limit), and each waiter for a lock has one: watch a prefix instead of many keys, or use a second client`;
 
-/** How many each client has open. */
+/** The number of open watches of each client. */
 const watches = new WeakMap<StoreClient, number>();
 
 type FollowOptions = Omit<WatchOptions, 'until'> & { readonly lostMsMax?: number };
 
 /**
- * Every change from a revision on, once, at whichever address answers. It ends only by an error: once the signal is
- * aborted or the client is closed, with a CompactedError, with a refusal, or when no address has served it for
- * `lostMsMax`.
+ * Yields every change from a revision on exactly once, from whichever address answers. It ends only by throwing: when
+ * the signal is aborted or the client is closed, with a CompactedError, on a permanent refusal, or when no address has
+ * served it for `lostMsMax`.
  */
 export async function* follow(
   client: StoreClient,
@@ -60,7 +63,7 @@ export async function* follow(
   throw new Error('a watch has ended without an error');
 }
 
-/** The same in lists, each of which has any number of whole revisions. */
+/** Like `follow`, but yields batches of events. A revision is never split across batches, and a batch may be empty. */
 export async function* followRevisions(
   client: StoreClient,
   span: Span,
@@ -74,15 +77,17 @@ export async function* followRevisions(
   const backoff = callBackoff();
   let { from } = options;
   try {
-    // The time limit runs from the loss of a watch: an idle one hears nothing, however long it is served.
+    // `lostMsMax` counts from the loss of the watch, not from its last event, because an idle watch receives none.
     for (let lostAt: number | undefined; !signal.aborted;) {
       try {
         for await (const { created, events, header } of watch(client, span, { ...options, from, signal })) {
           lostAt = undefined;
-          // A learner may end a watch right after it has created it.
+          // The creation response does not reset the backoff, because a learner may end a watch right after creating
+          // it.
           if (!created) backoff.reset();
           const upTo = events.at(-1)?.kv?.modRevision ?? header?.revision ?? 0n;
-          // The answer to the creation names the present revision, before the earlier changes are told.
+          // The creation response carries the current revision, but comes before any older changes. So it advances
+          // `from` only for a watch from now on.
           if (created ? from === 0n : upTo >= from) from = upTo + 1n;
           yield events;
         }
@@ -96,7 +101,7 @@ export async function* followRevisions(
     }
     throw cancellationError(signal, 'none');
   } catch (error) {
-    // A watch changes nothing.
+    // A watch has no effect on the store, so its outcome is always none.
     throw error instanceof ClientError ? error.withOutcome('none') : error;
   } finally {
     watches.set(client, (watches.get(client) ?? 1) - 1);
@@ -109,8 +114,8 @@ function isAborted(signal: AbortSignal): boolean {
 }
 
 /**
- * Waits for the first change after a revision. Undefined if that revision is compacted, so that there may have been
- * one.
+ * Waits for the first change after a revision. Returns undefined if that revision is compacted, in which case a change
+ * may have been missed.
  */
 export async function nextChange(
   client: StoreClient,
@@ -126,7 +131,10 @@ export async function nextChange(
   return undefined;
 }
 
-/** Throws a ClientError when the stream breaks or ends too early, and a CompactedError. */
+/**
+ * Runs one watch stream at the current address, without retries. Throws a ClientError if the stream breaks or ends too
+ * early, and a CompactedError if `from` is compacted.
+ */
 export async function* watch(
   client: StoreClient,
   span: Span,
@@ -139,13 +147,15 @@ export async function* watch(
   const stream: ClientDuplexStream<WatchRequest, WatchResponse> = connection.bidi(WatchService.watch, {
     headers: WITH_LEADER,
   });
-  // Errors reach the loop that reads the stream. Without a loop, they would end the process.
+  // The reading loop gets stream errors by itself. This listener keeps an error from crashing the process when no loop
+  // is reading.
   stream.on('error', () => undefined);
-  // Without fragments, an answer may be larger than a message of gRPC.
+  // Ask for fragments, because otherwise a response may exceed the size limit of a gRPC message.
   const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from, prevKv, fragment: true });
   stream.write({ requestUnion: { $case: 'createRequest', value: create } });
   const asking = askForProgress(client, connection, stream, until !== undefined);
-  // At once, because a loop that is busy elsewhere may never come back, and the timer would keep the process alive.
+  // Clean up on abort, not only in `finally`: the consumer may never resume this generator, and the timer would keep
+  // the process alive.
   const cancel = (): void => {
     asking.stop();
     stream.cancel();
@@ -159,10 +169,11 @@ export async function* watch(
       client.checkStore(connection, response);
       if (response.compactRevision > 0n) throw new CompactedError(Number(response.compactRevision));
       if (response.canceled) throw endedWatchError(response.cancelReason);
-      // No progress can be told of a revision that is half sent.
+      // Ignore a progress response that arrives between the fragments of a revision.
       if (response.events.length === 0 && events.length > 0) continue;
       events = events.concat(response.events);
-      // A fragment may end within a revision, and a watch that breaks there can only go on at the start of one.
+      // Yield only after the last fragment. A fragment may end inside a revision, and a broken watch can resume only at
+      // the start of one.
       if (response.fragment) continue;
       yield { ...response, events };
       const isProgress = !response.created && events.length === 0;
@@ -182,7 +193,10 @@ export async function* watch(
   }
 }
 
-/** Asks until `stop` is called. A watch without an end is cancelled if it should go on over another connection. */
+/**
+ * Sends progress requests periodically until `stop` is called. It cancels a watch without an end if that should resume
+ * on another connection.
+ */
 function askForProgress(
   client: StoreClient,
   connection: Connection,
@@ -194,8 +208,8 @@ function askForProgress(
     if (await client.shouldLeave(connection)) stream.cancel();
   };
   const ask = (): void => {
-    // Other calls notice a silent learner long before a ping does. A waiter that stayed there would hold up all who are
-    // behind it.
+    // Follow the client's other calls to a new address: they notice a silent learner long before a ping does. A lock
+    // waiter that stayed here would block everyone behind it.
     if (!hasEnd && client.hasLeft(connection.address)) stream.cancel();
     else stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
     if (!hasEnd) silenceTimer = setTimeout(() => void leaveIfSilent(), DEFAULT_TIMING.roundMs);

@@ -35,7 +35,7 @@ function storeAmong({ name, value }: Setting, tls: TlsFiles | undefined): StoreA
   );
 }
 
-/** `NAME:PASSWORD`; without the password, that of SYNOD_PASSWORD. Throws UsageError. */
+/** Parses `NAME:PASSWORD`, or `NAME` with the password in SYNOD_PASSWORD. Throws UsageError. */
 export function parseUser(given: string | undefined, flag: string, env: Surroundings['env']): StorePlace['user'] {
   if (given === undefined) return undefined;
   const [, name = '', password = env['SYNOD_PASSWORD']] = /^([^:]*)(?::(.*))?$/s.exec(given) ?? [];

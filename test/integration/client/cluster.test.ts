@@ -64,8 +64,8 @@ test('the answer of a learner binds a client too, and a new client is free', asy
 });
 
 test('a call that only fails binds no client', async () => {
-  const { header, connectOptions: towards } = withFirstCluster(clientHeader());
-  const connection = connectTo(b.at('learners', 1), towards);
+  const { header, connectOptions } = withFirstCluster(clientHeader());
+  const connection = connectTo(b.at('learners', 1), connectOptions);
   const end = (log: string) => connection.unary(LearnerServiceService.end, { header, log }, { timeoutMs: 120_000 });
   await expect(end('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(header.cluster).toBe('');
@@ -75,8 +75,8 @@ test('a call that only fails binds no client', async () => {
 
 /** The cluster that a new client keeps to after a subscription without a message, which ends by itself or is ended. */
 async function afterIdle(cluster: InProcessCluster, ends: boolean): Promise<string> {
-  const { header, connectOptions: towards } = withFirstCluster(clientHeader());
-  const connection = connectTo(cluster.at('learners', 1), towards);
+  const { header, connectOptions } = withFirstCluster(clientHeader());
+  const connection = connectTo(cluster.at('learners', 1), connectOptions);
   const stream = connection.serverStream(LearnerServiceService.subscribe, { header, log: 'idle', from: 0, all: false });
   if (!ends) stream.on('metadata', () => stream.cancel());
   await new Promise((resolve) => stream.on('error', resolve));
@@ -112,8 +112,8 @@ test('a member serves a released client, which sends the headers of an origin', 
 
 test('of calls that begin before the first answer, only those to one cluster succeed', async () => {
   const header = clientHeader();
-  const { connectOptions: towards } = withFirstCluster(header);
-  const connections = [a, a, b, b].map((cluster) => connectTo(cluster.at('learners', 1), towards));
+  const { connectOptions } = withFirstCluster(header);
+  const connections = [a, a, b, b].map((cluster) => connectTo(cluster.at('learners', 1), connectOptions));
   const calls = connections.map((connection) =>
     connection.unary(LearnerServiceService.end, { header, log: 'x' }, { timeoutMs: 120_000 }),
   );
@@ -127,8 +127,8 @@ test('of calls that begin before the first answer, only those to one cluster suc
 test('a stream that began before the first answer gives nothing of another cluster', async () => {
   synod = clientOf(b, b);
   await synod.propose('x', 'v');
-  const { header, connectOptions: towards } = withFirstCluster(clientHeader());
-  const connection = connectTo(b.at('learners', 1), towards);
+  const { header, connectOptions } = withFirstCluster(clientHeader());
+  const connection = connectTo(b.at('learners', 1), connectOptions);
   const request = { header: clientHeader(), log: 'x', from: 0, all: false };
   const stream = connection.serverStream(LearnerServiceService.subscribe, request);
   header.cluster = 'a';

@@ -1,4 +1,7 @@
-/** Goal: what no call can mean is a TypeError at once, and is never sent, let alone again. Method: every method, wrong arguments. */
+/**
+ * Goal: an invalid argument throws a TypeError at once, and nothing is sent or retried. Method: call every method with
+ * wrong arguments.
+ */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { connect } from '../../../shared/client/index.ts';
 import { followTrace, mergeTraces } from '../../../shared/client/trace.ts';
@@ -22,7 +25,7 @@ afterEach(() => {
   learner.stop();
 });
 
-/** Any call with any arguments, as a program in JavaScript may make it. */
+/** Calls the client without type checks, as a JavaScript program can. */
 const call = async (run: (client: Record<string, (...args: unknown[]) => unknown>) => unknown): Promise<unknown> =>
   run(synod as unknown as Record<string, (...args: unknown[]) => unknown>);
 

@@ -23,7 +23,9 @@ import { deadAddress, limitsOf } from '../../support/fake-roles.ts';
 const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'only here' });
 const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });
 
-/** How a call ends whose first `bad` connections refuse it, and how many connections it used. */
+/**
+ * Makes a call whose first `bad` connections refuse it. Returns how the call ended, and how many connections it used.
+ */
 async function call(error: SynodError, bad: number, reads = true, addresses = ['127.0.0.1:1']) {
   const routes = new Routes('learner', addresses, 0);
   const used = new Set<Connection>();
@@ -194,14 +196,14 @@ describe("a store's client with one address", () => {
     const errors = (await Promise.all([meet(), meet()])) as ClientError[];
     for (const error of errors) client.failed(error);
     expect(errors.map((error) => client.recover(error, address))).toEqual([true, true]);
-    // It may have taken effect there.
+    // No retry: the request may have taken effect at the other store.
     expect(
       client.recover(new ClientError('FAILED_PRECONDITION', 'another', 'unknown').because('other-store'), address),
     ).toBe(false);
     const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + client.timeoutMs);
     cleanups.push(() => now.mockRestore());
     expect(client.recover(errors[0]!, address)).toBe(false);
-    // Any answer of its own store begins that time anew.
+    // Any answer from the client's own store restarts the time for which it tolerates another store.
     client.failed(new ClientError('UNAVAILABLE', 'no quorum', 'none'), connection);
     client.failed(errors[0]!, connection);
     expect(client.recover(errors[0]!, address)).toBe(true);
@@ -332,9 +334,9 @@ test('the two connections of an address alternate neither too often nor at the c
   expect(link.connection).toBe(second);
 
   expect(await afterSwitch(0)).toBe(first);
-  // It connects anew, so that the balancer chooses again.
+  // The old connection reconnects, so that the load balancer chooses again.
   expect([first.isUp, second.isUp]).toEqual([false, true]);
-  // Calls that fail meanwhile leave it the time to do so.
+  // Calls that fail while it is still connecting do not cause another switch.
   link.switchFrom(first);
   expect(link.connection).toBe(first);
 });

@@ -1,4 +1,7 @@
-/** Goal: whether a call may have had an effect is read off the words of grpc-js. Method: statuses as it gives them. */
+/**
+ * Goal: the outcome of a failed call is derived correctly from the error texts of grpc-js. Method: statuses as grpc-js
+ * produces them.
+ */
 import { expect, test } from '@jest/globals';
 import { connect } from '../../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -10,7 +13,7 @@ const UNAVAILABLE = 14;
 test.each([
   ['Stream refused by server', 'none'],
   ['No connection established. Last error: connect ECONNREFUSED', 'none'],
-  // It may have arrived.
+  // The request may have arrived before the connection dropped.
   ['Connection dropped', 'unknown'],
 ])('a call that ended with "%s" has the outcome %s', (details, outcome) => {
   const error = errorReader('a:1')({ code: UNAVAILABLE, details, get: () => undefined });
@@ -34,7 +37,7 @@ test('a connection that was dropped is named, with what may be the cause', () =>
   const messageOf = (details: string): string =>
     errorReader('a:1')({ code: UNAVAILABLE, details, get: () => undefined }).message;
   expect(messageOf('Connection dropped')).toMatch(/^the connection to a:1 .*ping.*overloaded/);
-  // The control: what a member says stays as it is.
+  // Negative control: a member's own message is left unchanged.
   expect(messageOf('no quorum')).toBe('no quorum');
 });
 
@@ -47,6 +50,6 @@ test.each([
   const error = errorReader('a:1')({ code, details, get: () => undefined });
   expect(error.message).toContain(`the call to a:1 broke off (${details})`);
   expect(error.outcome).toBe('unknown');
-  // The control: with an outcome, these are a member's words.
+  // Negative control: a status with an outcome trailer comes from a member, so its text is left unchanged.
   expect(errorReader('a:1')({ code, details, get: () => 'none' }).message).toBe(details);
 });

@@ -39,7 +39,7 @@ beforeEach(async () => {
 });
 
 function client(options: ClientOptions = {}): SynodClient {
-  // Long enough for a machine that is busy: time decides nothing here.
+  // The time limit is long enough for a busy machine, so that no test here depends on timing.
   const made = connect({ proposers: [one.address, two.address], timeoutMs: 60_000, ...options });
   cleanups.push(() => {
     made.close();
@@ -54,7 +54,10 @@ const failure = (promise: Promise<unknown>): Promise<ClientError> =>
   );
 const requests = () => [...one.requests, ...two.requests];
 
-/** Proposes a value that fails until both proposers were asked. How often each is asked depends on how fast the connections stand. */
+/**
+ * Proposes a value that fails until both proposers have been tried. How often each is tried depends on how fast they
+ * connect.
+ */
 async function afterFaultsAtBoth(fault: FakeProposer['faults'][number]): Promise<Proposed> {
   for (const each of [one, two]) each.faults.push(...Array.from({ length: 1_000 }, () => fault));
   const chosen = client({ attemptMs: 60_000 }).propose('a', Buffer.from('once'));
@@ -248,7 +251,7 @@ describe('a refusal', () => {
     await synod.propose('a', Buffer.from('before'));
     for (let i = 0; i < 3; i++) one.faults.push({ code: FAILED_PRECONDITION, outcome: 'none' });
     await Promise.all(['x', 'y', 'z'].map((text) => synod.propose('a', Buffer.from(text))));
-    // None was taken for a retry of another one: no number of a session is given to two values.
+    // No value was mistaken for a retry of another one, so no sequence number was used for two values.
     expect(log.texts().sort()).toEqual(['before', 'x', 'y', 'z']);
   });
 
@@ -402,7 +405,7 @@ describe('an address of another role', () => {
 
   test('does not keep calls, streams and subscriptions from the others', async () => {
     const learner = await learnerAddress();
-    // A client begins at a random address. The others are added once it has only the wrong one.
+    // A client starts at a random address. To make it start at the wrong one, the others are added later.
     const misled = (): SynodClient => {
       const synod = client({ proposers: [learner], failFast: true });
       synod.setProposers([learner, one.address]);
@@ -583,7 +586,10 @@ describe('a stream of proposals', () => {
     expect(Math.max(...reach)).toBeLessThanOrEqual(8);
   });
 
-  /** A proposer that seems silent for a second is left, and a stalled machine would make one seem so. */
+  /**
+   * Stops the client's clock. The client leaves a proposer that is silent for a second, which a stalled machine could
+   * cause.
+   */
   function stopClock(): void {
     const stopped = jest.spyOn(realClock, 'now').mockReturnValue(realClock.now());
     cleanups.push(() => {
@@ -647,7 +653,7 @@ describe('a stream of proposals', () => {
   });
 
   test('finds the new leader while other proposers are silent too', async () => {
-    // Questions get no time limit, so whoever waits for a silent proposer waits for ever.
+    // Remove the time limit from the leader search, so that it would hang if it waited for a silent proposer.
     const { bidi } = Connection.prototype as unknown as { bidi: (this: Connection, method: unknown) => never };
     const endless = jest.spyOn(Connection.prototype, 'bidi').mockImplementation(function (this: Connection, method) {
       return bidi.call(this, method);
@@ -681,7 +687,7 @@ describe('a stream of proposals', () => {
     Object.defineProperty(after, 'questions', { get: () => 0, set: onQuestion });
     const failed = failure(stream.propose('y'));
     await until(() => isAsked);
-    // The welcome is on its way, and a later call to the same proposer is answered after it.
+    // Wait for the welcome message in flight: a later call to the same proposer is answered after it.
     await client({ proposers: [after.address] }).propose('b', 'z');
     stream.close();
     expect(await failed).toMatchObject({ outcome: 'unknown' });

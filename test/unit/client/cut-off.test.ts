@@ -27,7 +27,10 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** `writes`: whether it has a quorum by the time that a write comes. `refusal`: what a write gets otherwise. `hears`: whether it hears a phase-2 quorum. */
+/**
+ * Starts a fake learner. `writes` says whether it has a quorum when a write arrives, and `refusal` is its error
+ * otherwise. `hears` says whether it is in contact with a phase-2 quorum.
+ */
 async function learner(
   hasQuorum: boolean,
   writes = hasQuorum,
@@ -95,7 +98,7 @@ test('a first write goes on without the phase-1 quorum that reads need, but late
   expect([answer.header?.revision, refusedReads]).toEqual([2n, 4]);
   // A read that begins late still has time to be answered.
   expect(calls.mock.calls.at(-3)?.slice(1)).toMatchObject([{ linearizable: true }, { timeoutMs: 25_500 }]);
-  // The last question gets all the time that is left, however far away the learner is.
+  // The last probe gets all the remaining time, so that it also works for a distant learner.
   expect(calls.mock.calls.at(-2)?.slice(1)).toMatchObject([{ linearizable: false }, { timeoutMs: 48_000 }]);
   refusedReads = 0;
   await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' });
@@ -167,7 +170,7 @@ test.each([
 ])(
   'a write that is not answered says why the read before it failed, if it did; with a quorum: %s',
   async (has, message) => {
-    // The client cannot tell this from its own deadline.
+    // The client cannot distinguish this status from its own timeout.
     const late = { code: status.DEADLINE_EXCEEDED, details: '' };
     const client = clientOf([await learner(has, false, late), await learner(has, false, late)]);
     await expect(client.call(KVService.put, PUT)).rejects.toThrow(message);
@@ -206,7 +209,7 @@ test.each([
     cleanups.push(() => clock.mockRestore());
     const write = client.persist({ effect, timeoutMs: 60_000 }, (_, { timeoutMs }) => {
       now += Math.min(timeoutMs, 29_500);
-      // The learner's own words about an attempt that was too short.
+      // This is the learner's error for an attempt whose time limit was too short.
       const late = new ClientError('UNAVAILABLE', 'not done in time', 'unknown');
       return Promise.reject(timeoutMs < 29_500 ? late : new ClientError('UNAVAILABLE', 'no proposer', 'none'));
     });

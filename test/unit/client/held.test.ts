@@ -1,4 +1,7 @@
-/** Goal: a holder hears of its loss before anybody else can hold the same. Method: a store in memory, in fake time. */
+/**
+ * Goal: a holder learns of its loss before anybody else can hold the same lease or lock. Method: a store in memory,
+ * with fake timers.
+ */
 import { Transform } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { ClientError } from '../../../shared/client/index.ts';
@@ -7,7 +10,7 @@ import { HeldLease } from '../../../shared/client/store/held.ts';
 
 const TTL_MS = 30_000;
 const RENEWAL_MS = TTL_MS / 3;
-/** From the request to the signal. */
+/** The time from the last successful request until the lease's signal is aborted. */
 const NOTICE_MS = 0.9 * TTL_MS;
 
 beforeEach(() => {
@@ -17,7 +20,10 @@ afterEach(() => {
   jest.useRealTimers();
 });
 
-/** Answers take `delayMs`. `ttl` undefined: renewals are refused; `keys` undefined: reads are. */
+/**
+ * A store whose answers take `delayMs`. It refuses renewals while `ttl` is undefined, and reads while `keys` is
+ * undefined.
+ */
 class FakeStore {
   delayMs = 0;
   grantedTtl = 30n;

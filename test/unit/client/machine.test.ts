@@ -4,7 +4,7 @@ import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineMachine, testMachine } from '../../../shared/client/machine/index.ts';
 
-/** A machine whose only command, `run`, does this. */
+/** Defines a machine whose only command, `run`, calls `apply`. */
 const doing = (apply, more = {}) =>
   defineMachine({
     name: 'trial',

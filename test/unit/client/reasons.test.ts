@@ -1,4 +1,7 @@
-/** Goal: programs learn why a call failed without reading a sentence, and released clients, which do read some, keep working. */
+/**
+ * Goal: programs can tell why a call failed without parsing its message, and released clients that do parse some
+ * messages keep working.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';

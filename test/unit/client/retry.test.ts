@@ -1,4 +1,7 @@
-/** Goal: what a call that ran out of time says is the newest reason that anybody gave. Method: a clock that the tries drive. */
+/**
+ * Goal: a call that times out reports the newest cause that any member gave. Method: a fake clock that the attempts
+ * advance.
+ */
 import { expect, jest, test } from '@jest/globals';
 import { Permit } from '../../../shared/base/budget.ts';
 import { DEFAULT_TIMING, RoundTrip } from '../../../shared/base/timing.ts';
@@ -15,7 +18,10 @@ import { limitsOf } from '../../support/fake-roles.ts';
 const WHY = 'connected to 1 of 3 acceptors';
 const ADDRESS = '127.0.0.1:1';
 
-/** A call of 120 ms whose first try is refused with a reason, if `reason` says so, and whose others end with `later`, or get no answer in 20 ms. */
+/**
+ * Runs a call with a limit of 120 ms. If `reason` is true, its first attempt is refused with a cause. The other
+ * attempts fail with `later`, or time out after 20 ms.
+ */
 async function ends(
   reason: boolean,
   later?: ClientError,
@@ -106,7 +112,10 @@ test('a request is not sent again to a log that has no room for its id', async (
   routes.close();
 });
 
-/** A call of 1,000 ms with tries of up to 500 ms, each refused after `share` of its time by a member that says how long it had. */
+/**
+ * Runs a call with a limit of 1,000 ms and attempts of up to 500 ms. Each attempt is refused after `share` of its time,
+ * with a message that says how long it had.
+ */
 async function cutShort(share: number, code: ClientError['code']): Promise<string> {
   let now = 0;
   const clock = {
@@ -144,7 +153,8 @@ async function cutShort(share: number, code: ClientError['code']): Promise<strin
 test.each(['DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
   'a try that the deadline cut short does not hide the reason of one that had its time, and the setting has its name (%s)',
   async (code) => {
-    // 500, then 490 or less, then what little is left: the last of them had no chance.
+    // The attempts get 500 ms, then at most 490 ms, then the little that remains. The last one is too short for its
+    // error to count.
     expect(await cutShort(0.95, code)).toMatch(
       /^not done within 1500 ms \(--timeout\) and \d+ tries; last: not chosen within [45]\d\d/,
     );
@@ -164,7 +174,7 @@ test.each([
   ['is not waited for if the log is damaged there', STOPPED, {}, STOPPED],
 ])('if a log is stopped at one learner, the other one %s', async (_, said, how, expected) => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
-  // As with real connections: the one that answers is preferred to the one that was silent.
+  // Imitate real connections, where the learner that answers is preferred to the one that was silent.
   const [stopped] = routes.others(undefined as never);
   const pick = routes.pick.bind(routes);
   let missed = 0;
@@ -408,10 +418,10 @@ test.each([
   const now = jest.spyOn(performance, 'now').mockReturnValue(0);
   const others = new OtherStores();
   const stray = { address: 'stray' } as unknown as Connection;
-  // Before a pause, all addresses led to it.
+  // Before the pause, all addresses led to the other store.
   if (!hasTried) others.add({ address: 'own' } as unknown as Connection, ['own', 'stray']);
   others.add(stray, ['own', 'stray']);
-  // The attempt at its own address begins at once, or after a pause; it fails at 7 s.
+  // The attempt at the client's own store begins at once, or after a pause. Either way it fails at 7 s.
   now.mockReturnValue(hasTried ? 0 : 7_000);
   others.attempting();
   now.mockReturnValue(7_000);

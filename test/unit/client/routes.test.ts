@@ -29,10 +29,13 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0).reverse()) cleanup();
 });
 
-/** Whom `count` calls ask, one after the other, in order, where each that answers names this leader. */
+/**
+ * Makes `count` calls in sequence, and returns the addresses that they tried, in order. Every proposer that answers
+ * names `leader`.
+ */
 async function asked(addresses: readonly string[], leader: string, count: number): Promise<string[]> {
   const routes = new Routes('proposer', addresses, 0, { now: () => 0 });
-  // However slow the machine is, only the address that is gone gets no connection in time.
+  // Wait for the live addresses first, so that even on a slow machine only the dead one fails to connect in time.
   const connect: typeof reach = async (connection, ...rest) => {
     if (connection.address !== gone.address) await connection.connects(600_000);
     return reach(connection, ...rest);
@@ -139,7 +142,9 @@ test('the only address gets a new connection after silence, because another prop
   expect(routes.pick('a')).not.toBe(first);
 });
 
-/** The lookups that the system's resolver was asked for. Each ends when the test says so. */
+/**
+ * Intercepts the lookups of the system's resolver, and returns their list. Each lookup ends only when the test ends it.
+ */
 function heldLookups(): { readonly name: string; readonly end: (ip?: string) => void }[] {
   const held: ReturnType<typeof heldLookups> = [];
   const lookup = (name: string): Promise<unknown> =>
@@ -220,7 +225,7 @@ test('synodctl waits for a slow lookup at an address that is not the last one, t
   const alive = await fakeLearner(new FakeLog());
   cleanups.push(alive.stop);
   const held = heldLookups();
-  // The time for a connection is over at once; the longer one is for the lookup.
+  // Make the time limit for connecting expire at once, and keep only the longer limit for the lookup.
   const wait = Reflect.get(Connection.prototype, 'connects');
   const isLong = (ms: number): boolean => ms > 100_000;
   const connects = jest.spyOn(Connection.prototype, 'connects').mockImplementation(function (this: Connection, ms) {

@@ -1,4 +1,4 @@
-/** When the watches of a client leave a connection on which they hear nothing. */
+/** Goal: watches leave a connection whose learner is silent, but not one that is merely slow. */
 import { expect, test } from '@jest/globals';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { Silence, SILENT_MS, SLOW_FOR_MS } from '../../../shared/client/store/silence.ts';

@@ -5,7 +5,7 @@ import { Pauses } from '../../../shared/client/subscription.ts';
 
 const REFUSAL = new ClientError('UNAVAILABLE', 'the log is stopped', 'none', { address: '127.0.0.1:1' });
 
-/** Twenty streams, each of which ends with a refusal so long after its headers. */
+/** Simulates twenty streams, each of which is refused `ms` milliseconds after its response headers. */
 function refusedAfter(ms: number): { readonly told: ClientError[]; readonly lastPauseMs: number } {
   let now = 0;
   const told: ClientError[] = [];

@@ -1,4 +1,6 @@
-/** A client sends large values a few at a time, so that each arrives in time. Calls that give up leave nothing behind. */
+/**
+ * Goal: a client sends large values a few at a time, so that each arrives in time, and aborted calls leak no memory.
+ */
 import { describe, expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Permit } from '../../../shared/base/budget.ts';

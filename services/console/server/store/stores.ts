@@ -1,4 +1,4 @@
-/** The stores of the cluster, reached as synodctl reaches them. */
+/** Finds the cluster's stores, by the same rules as synodctl, and opens clients for them. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
 import { storeUrlAt } from '../../../../shared/client/addresses.ts';
@@ -19,7 +19,10 @@ const LOGIN = 'press “Log in to the store”';
 
 export interface OpenStore {
   readonly client: StoreClient;
-  /** The name under which the client has logged in. Undefined if it has no user, or if the store has login off. */
+  /**
+   * The user that the client has logged in as. Undefined if it has no user, or if the store has authentication turned
+   * off.
+   */
   readonly user: string | undefined;
   readonly close: () => void;
 }
@@ -29,7 +32,10 @@ export class Stores {
   readonly #created: () => Promise<Listed>;
   readonly #served: () => Promise<Pick<Listed, 'stores'> & { readonly learners: Learner[] }>;
 
-  /** `share` lets requests share their lookups. Actions must not: a lookup that began before an action may lead it to another store. */
+  /**
+   * `share` wraps a lookup so that concurrent read requests can reuse its result. Actions must not share lookups: a
+   * lookup that began before the action could direct it to a different store.
+   */
   constructor(setting: Setting, share = <T>(lookUp: () => Promise<T>): (() => Promise<T>) => lookUp) {
     this.#setting = setting;
     this.#created = share(() => this.#list());
@@ -43,7 +49,10 @@ export class Stores {
     return [DEFAULT_STORE, ...(await this.#created()).stores].map(({ name }) => name);
   }
 
-  /** The caller closes it, and does not keep it for later requests: the port of a deleted store can be given to a new one. */
+  /**
+   * Opens a client for a store. The caller must close it and not reuse it for later requests, because the port of a
+   * deleted store can be given to a new one.
+   */
   async open(name: string, pageUser: StoreUser | undefined): Promise<OpenStore> {
     const { env, patienceMs: timeoutMs } = this.#setting;
     let client: StoreClient | undefined;
@@ -51,7 +60,8 @@ export class Stores {
       const user = pageUser ?? parseUser(env['SYNOD_USER'] === '' ? undefined : env['SYNOD_USER'], 'SYNOD_USER', env);
       const limits = { failFast: true, timeoutMs, timeoutName: 'the limit of the console' };
       client = new StoreClient({ ...(await this.#find(name)), ...limits, user, userAdvice: LOGIN });
-      // This call logs in. Without it, each of a page's parallel calls would have the store hash the password again.
+      // Log in with one call first. Otherwise each of a page's parallel calls would make the store hash the password
+      // again.
       const isLoggedIn =
         user !== undefined && (await client.call(AuthService.authStatus, {}, { repeatable: true })).enabled;
       return { client, user: isLoggedIn ? user.name : undefined, close: client.close.bind(client) };
@@ -87,7 +97,10 @@ export class Stores {
   }
 }
 
-/** etcd's refusals are terse, and give a missing login the code of a malformed request. */
+/**
+ * Rewrites etcd's authentication errors for the page. They are terse, and report a missing login with the code of a
+ * malformed request.
+ */
 export function explained(error: unknown): unknown {
   if (!(error instanceof SynodError)) return error;
   const { reason, outcome } = error;
