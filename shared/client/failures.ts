@@ -105,7 +105,7 @@ export class Failures {
    * Whether a retry may succeed after this error. An address of the wrong role or cluster ends the call only if all
    * addresses are like that.
    */
-  mayPass(error: ClientError): boolean {
+  isRetryable(error: ClientError): boolean {
     const isAlike = [isForeign, isOtherRole].find((is) => is(error));
     return isAlike === undefined ? isTransient(error) : this.#errors().filter(isAlike).length < this.#size();
   }

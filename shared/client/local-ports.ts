@@ -2,7 +2,7 @@
 export const ROLES = ['acceptor', 'proposer', 'learner'] as const;
 export type RoleName = (typeof ROLES)[number];
 
-// A bundle in CommonJS has none.
+// A CommonJS bundle has no `import.meta.url`.
 const { url = '' } = import.meta as Partial<ImportMeta>;
 /** Matches this file as source, and the bundles that Synod's own build makes. */
 const OWN_FILE = /\/local-ports\.|\/dist\/(?:services|shared)\/(?:acceptor|proposer|learner|node|cli|parts)\//;

@@ -66,7 +66,7 @@ function nextAttempt(call: MemberCall, error: ClientError, { number, failures }:
     error.code === 'FAILED_PRECONDITION' &&
     (number < (routes.mayBeBalanced(error) ? BALANCED_ATTEMPTS : routes.size) ||
       failures.insteadOfStopped !== undefined);
-  if (!failures.mayPass(error) && !othersMayRead) return 'never';
+  if (!failures.isRetryable(error) && !othersMayRead) return 'never';
   // Try every member once without a delay: the first failure usually means only that this member is down.
   return number < routes.size || error.leader !== undefined ? 'now' : 'later';
 }

@@ -524,7 +524,7 @@ export class ProposeStream {
     if (isOtherCluster(error)) routes.metOtherCluster(this.#state.connection);
     this.#lastFailure = (this.#failures.reportedByAll(isForeign) ?? error).message;
     const isNobodyThere = failFast && !this.#wasUp && this.#failures.isNobodyThere;
-    if (!this.#failures.mayPass(error) || isNobodyThere) return this.#end(error);
+    if (!this.#failures.isRetryable(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);
     const cancel = realClock.after(error.leader === undefined ? this.#backoff.next() : 0, () => {
       // Reconnecting is impossible if `setProposers` has emptied the list in the meantime.

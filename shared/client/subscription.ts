@@ -98,7 +98,9 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       lostAt ??= realClock.now();
       const isNobodyThere = failures.isNobodyThere && realClock.now() - lostAt > options.timeoutMs;
       const isOver =
-        isOtherCluster(last) || !failures.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
+        isOtherCluster(last) ||
+        !failures.isRetryable(last) ||
+        (isNobodyThere && (options.failFast || !routes.hasAnswered));
       // A stopped log or a different cluster ends this subscription. Still record the failure, so that the reader's
       // next subscription starts at another learner.
       if (!isOver || last.reason === 'log-stopped' || isOtherCluster(last)) routes.failed('', connection, last);

@@ -13,8 +13,8 @@ export async function read(address: string, request: RangeRequest, tls: Store['t
     try {
       return await at(address, tls, (store) => store.unary(KVService.range, request, CALL));
     } catch (error) {
-      const mayPass = error instanceof SynodError && ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code);
-      if (!mayPass || tries === TRIES) throw error;
+      const isRetryable = error instanceof SynodError && ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code);
+      if (!isRetryable || tries === TRIES) throw error;
     }
 }
 

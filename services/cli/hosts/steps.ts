@@ -84,8 +84,8 @@ export class Steps {
         this.#report('removed', `${listNames(members)} left the list of members`);
         return;
       } catch (error) {
-        const mayPass = error instanceof SynodError && ['UNAVAILABLE', 'FAILED_PRECONDITION'].includes(error.code);
-        if (!mayPass || tries === REMOVAL_TRIES) throw error;
+        const isRetryable = error instanceof SynodError && ['UNAVAILABLE', 'FAILED_PRECONDITION'].includes(error.code);
+        if (!isRetryable || tries === REMOVAL_TRIES) throw error;
         this.#report('waiting', messageOf(error));
         await this.#pause();
       }

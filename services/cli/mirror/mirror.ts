@@ -8,7 +8,7 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { sleep } from '../../../shared/base/retry.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import { mayPass } from '../../../shared/client/store/errors.ts';
+import { isRetryable } from '../../../shared/client/store/errors.ts';
 import { linkedTo } from '../../../shared/client/streams.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { countText, showLine } from '../../../shared/ops/text.ts';
@@ -221,7 +221,7 @@ function describeWrite({ key, modRevision }: KeyValue): string {
  * already staged.
  */
 function describeOutage(error: unknown): string {
-  if (error instanceof ClientError && mayPass(error)) return error.message;
+  if (error instanceof ClientError && isRetryable(error)) return error.message;
   throw error;
 }
 

@@ -27,11 +27,11 @@ export function failing(what: string): (error: unknown) => never {
     const status = $metadata?.httpStatusCode ?? 0;
     const isRefused = status >= 300 && status < 500 && ![408, 409, 429].includes(status);
     // A role's credentials may be missing only for a moment, as when a machine boots.
-    const mayPass = isRefused
+    const isRetryable = isRefused
       ? ['RequestTimeout', 'NoSuchUpload', 'ExpiredToken'].includes(name)
       : advice === undefined || name === 'CredentialsProviderError';
     const kind = error instanceof s3.S3ServiceException ? ` (${name})` : '';
     const text = `cannot ${what}: ${message}${kind}${advice === undefined ? '' : `. ${advice}`}`;
-    throw new SynodError(mayPass ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', text, 'none', error);
+    throw new SynodError(isRetryable ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', text, 'none', error);
   };
 }

@@ -34,7 +34,7 @@ import {
   asUnsent,
   isSilentOrUnavailable,
   isLoggedOut,
-  mayPass,
+  isRetryable,
   storeErrorReader,
   OtherStores,
   withHint,
@@ -380,8 +380,8 @@ export class StoreClient {
       this.#token = undefined;
       return true;
     }
-    if (error.reason === 'other-store') return this.#otherStores.mayPass(error, this.#place.timeoutMs);
-    if (!mayPass(error)) return false;
+    if (error.reason === 'other-store') return this.#otherStores.isRetryable(error, this.#place.timeoutMs);
+    if (!isRetryable(error)) return false;
     this.skip(address ?? '');
     return true;
   }
@@ -409,7 +409,7 @@ export class StoreClient {
    * must renew at the same address.
    */
   #mayBeOtherStore(error: ClientError): boolean {
-    return this.#first !== undefined && !mayPass(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
+    return this.#first !== undefined && !isRetryable(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
   }
 
   #leaveOtherStore(error: unknown, connection: Connection): void {

@@ -61,14 +61,14 @@ export class OtherStores {
    * may have executed the request, which the caller must learn. It is also no after `patienceMs`, because the remaining
    * addresses may never answer.
    */
-  mayPass(error: ClientError, patienceMs: number): boolean {
+  isRetryable(error: ClientError, patienceMs: number): boolean {
     const isTaken = error.outcome === 'unknown';
     return !this.#isEveryAddress && !isTaken && performance.now() - (this.#since ?? Infinity) < patienceMs;
   }
 }
 
 /** Whether a retry, at another address or later, may succeed. */
-export function mayPass(error: ClientError): boolean {
+export function isRetryable(error: ClientError): boolean {
   // The rate limit is the only limit of a store that clears by itself.
   if (error.code === 'RESOURCE_EXHAUSTED') return error.reason === 'too-many-requests';
   return isTransient(error) || error.reason === 'log-stopped';

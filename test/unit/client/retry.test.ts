@@ -356,7 +356,7 @@ test.each([
   (code, reason, isTried) => {
     const [failures, error] = [new Failures(() => 2), new ClientError(code, 'refused', 'none').because(reason)];
     failures.add(error, {});
-    expect(failures.mayPass(error)).toBe(isTried);
+    expect(failures.isRetryable(error)).toBe(isTried);
   },
 );
 
@@ -428,12 +428,12 @@ test.each([
   others.failed();
   others.attempting();
   others.add(stray, ['own', 'stray']);
-  const mayPass = others.mayPass(
+  const isRetryable = others.isRetryable(
     new ClientError('FAILED_PRECONDITION', 'another store', 'none').because('other-store'),
     5_000,
   );
   now.mockRestore();
-  expect(mayPass).toBe(goesOn);
+  expect(isRetryable).toBe(goesOn);
 });
 
 test('where large values take longer than an attempt, only the first of them is sent again', async () => {
