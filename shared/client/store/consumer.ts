@@ -185,7 +185,7 @@ export class StoredConsumer<Item extends object> implements Consumer<Item> {
       if (written === undefined) pass.refused.abort();
     }
     if (written === undefined) return false;
-    Object.assign(pass, { next, modRevision: Number(written), seenAt: written, owed: Infinity });
+    Object.assign(pass, { next, modRevision: Number(written), seenAt: written, failedPosition: Infinity });
     return true;
   }
 
