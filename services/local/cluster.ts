@@ -9,7 +9,7 @@ import { AcceptorFollower, acceptorsIn, checkPortBase, isLeaving, NONE_ON_DISK }
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { claimFolder, isGone, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
-import { Held, Launcher } from './launcher.ts';
+import { disposeOnce, Launcher } from './launcher.ts';
 import type { Plan } from './launcher.ts';
 import {
   CLAIMED_MEMBERS_MAX,
@@ -169,13 +169,13 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   const shape: Shape = { acceptors, proposers, learners, quorum };
   // Called only for validation: it throws if the quorum system is unsafe.
   decidersOf(idsUpTo(acceptors), quorum);
-  const held = new Held();
+  const resources = new AsyncDisposableStack();
   try {
-    const cluster = new Supervisor(options, await claimSite(options, shape, held), held);
+    const cluster = new Supervisor(options, await claimSite(options, shape, resources), resources);
     await cluster.start();
     return cluster;
   } catch (error) {
-    await held.release();
+    await disposeOnce(resources)();
     throw error;
   }
 }
@@ -204,19 +204,19 @@ class Supervisor implements Cluster {
   #reportRefusal: (why: string) => void = () => undefined;
   #isStarted = false;
 
-  constructor(options: ClusterOptions, site: Site, held: Held) {
+  constructor(options: ClusterOptions, site: Site, resources: AsyncDisposableStack) {
     const { data, replaceAfter, say = () => undefined } = options;
     this.id = site.record.cluster;
     this.secret = site.secret;
     this.tls = site.tls;
     this.portBase = site.portBase;
     this.refused = new Promise((resolve) => (this.#reportRefusal = resolve));
-    this.stop = () => held.release();
+    this.stop = disposeOnce(resources);
     this.#options = options;
     this.#site = site;
     this.#say = say;
     this.#inode = inodeOf(data);
-    this.#launcher = new Launcher(site, held);
+    this.#launcher = new Launcher(site, resources);
     this.#acceptors = new AcceptorFollower({
       ...{ data, replaceAfter, say, portBase: site.portBase, first: site.shape.acceptors },
       launcher: this.#launcher,
@@ -413,12 +413,12 @@ interface Site extends Plan, Pick<ClaimedFolder, 'logs'> {
 /**
  * Reserves the ports and locks the data directory. All checks run before anything is written or any process is started.
  */
-async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Promise<Site> {
+async function claimSite(options: ClusterOptions, shape: Shape, resources: AsyncDisposableStack): Promise<Site> {
   const { data, tls = false } = options;
   // Check this before the ports. If the same cluster is already running, its ports are in use too, but that error would
   // be misleading.
   await refuseRunning(data);
-  const portBase = await claimPorts(options.portBase ?? 7000, shape, held);
+  const portBase = await claimPorts(options.portBase ?? 7000, shape, resources);
   // Ignore errors here: the directory may not exist yet, and any other problem is reported when it is locked below.
   const onDisk = await acceptorsIn(data, shape.acceptors, portBase).catch(() => NONE_ON_DISK);
   checkPortBase(onDisk, shape.acceptors, portBase, data);
@@ -426,7 +426,7 @@ async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Pro
   const members = await besideEtcd([...layout(shape, portBase, data), ...further], portBase);
   await checkPorts(members, tls);
   const claimed = await claimFolder(data, shape, portBase);
-  held.add(claimed.release);
+  resources.defer(claimed.release);
   const idForm = tls ? await certify(data, claimed.record.cluster, members, options.say) : undefined;
   return {
     ...claimed,
@@ -442,7 +442,7 @@ async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Pro
 /**
  * Validates and returns the given port base. For `free`, picks an unused base and reserves it until the cluster stops.
  */
-async function claimPorts(portBase: number | 'free', shape: Shape, held: Held): Promise<number> {
+async function claimPorts(portBase: number | 'free', shape: Shape, resources: AsyncDisposableStack): Promise<number> {
   // synodctl finds a local cluster's members by probing the first LOOKED_AT ports of each role. Require aligned bases,
   // so that these ranges of two clusters cannot overlap.
   if (portBase !== 'free' && portBase % LOOKED_AT !== 0)
@@ -459,7 +459,7 @@ async function claimPorts(portBase: number | 'free', shape: Shape, held: Held): 
       `a cluster on free ports has at most ${CLAIMED_MEMBERS_MAX} members of a role, not ${most}; give a port base`,
     );
   const { base, release } = await claimPortBase();
-  held.add(release);
+  resources.defer(release);
   return base;
 }
 

@@ -28,57 +28,42 @@ export interface Plan {
   readonly tls?: Required<TlsFiles> | undefined;
 }
 
-/** What a cluster holds: ports, locks, members. */
-export class Held {
-  readonly #releases: (() => unknown)[] = [];
-  #released: Promise<void> | undefined;
-
-  get isReleased(): boolean {
-    return this.#released !== undefined;
-  }
-
-  add(release: () => unknown): void {
-    this.#releases.unshift(release);
-  }
-
-  /**
-   * Once, and the newest first. A step that fails does not keep the others from being done; afterwards its error is
-   * thrown.
-   */
-  release(): Promise<void> {
-    return (this.#released ??= Promise.resolve().then(async () => {
-      const errors: unknown[] = [];
-      for (const release of this.#releases)
-        await Promise.resolve()
-          .then(release)
-          .catch((error: unknown) => errors.push(error));
-      if (errors.length > 0) throw errors[0];
+/**
+ * Returns a function that disposes of a cluster's ports, locks and members. Unlike with `disposeAsync`, a second call
+ * also waits for the end, and if several steps fail, the first error is thrown instead of a SuppressedError.
+ */
+export function disposeOnce(resources: AsyncDisposableStack): () => Promise<void> {
+  let disposed: Promise<void> | undefined;
+  return () =>
+    (disposed ??= resources.disposeAsync().catch((error: unknown) => {
+      let first = error;
+      while (first instanceof SuppressedError) first = first.suppressed;
+      throw first;
     }));
-  }
 }
 
 export class Launcher<M extends Launched> {
   /** The acceptors and quorum system of the newest configuration that the launcher knows. */
   deciders: Deciders;
   readonly #plan: Plan;
-  readonly #held: Held;
+  readonly #resources: AsyncDisposableStack;
   #members: readonly M[] = [];
   #hasRun: boolean;
   #failure: SynodError | undefined;
   #withdraw: (() => void) | undefined;
 
   /** Disposing of `resources` stops the members. */
-  constructor(plan: Plan, held: Held) {
+  constructor(plan: Plan, resources: AsyncDisposableStack) {
     this.#plan = plan;
-    this.#held = held;
+    this.#resources = resources;
     this.#hasRun = plan.record.isFinished === true;
     this.deciders = decidersOf(idsUpTo(plan.shape.acceptors), plan.shape.quorum ?? MAJORITY);
-    held.add(() => this.#withdraw?.());
+    resources.defer(() => this.#withdraw?.());
     // The stack is disposed of in reverse, so proposers stop first and acceptors last. That way proposals in progress
     // can still be answered and learned.
     for (const role of ['acceptor', 'learner', 'proposer'] as const)
-      held.add(() => this.#all(role, (each) => each.stop()));
-    held.add(() => this.#members.forEach((each) => each.expectStop?.()));
+      resources.defer(() => this.#all(role, (each) => each.stop()));
+    resources.defer(() => this.#members.forEach((each) => each.expectStop?.()));
   }
 
   /** All members: first the acceptors, then the proposers, then the learners. */
@@ -91,7 +76,7 @@ export class Launcher<M extends Launched> {
   }
 
   get isStopping(): boolean {
-    return this.#held.isReleased;
+    return this.#resources.disposed;
   }
 
   ofRole(role: Role): M[] {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { programFile } from '../../shared/process/package-files.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { Held } from '../../services/local/launcher.ts';
+import { disposeOnce } from '../../services/local/launcher.ts';
 import { ROLES, claimPortBase, layout } from '../../services/local/layout.ts';
 import type { Member, Role } from '../../services/local/layout.ts';
 import { RoleProcess } from '../../services/local/role-process.ts';
@@ -31,10 +31,10 @@ export async function startNodes(data: string, hasTls: boolean, quota: string, s
   const tls = hasTls ? filesFor(data, 'operator/admin') : undefined;
   const nodes = ofRole('learner').map((learner) => nodeOf(learner, data, tls?.ca));
   const node = (id: number): RoleProcess => nodes[id - 1] as RoleProcess;
-  const held = new Held();
-  held.add(release);
-  held.add(showSecrets(() => secret));
-  held.add(() => Promise.all(nodes.map((each) => each.stop())));
+  const resources = new AsyncDisposableStack();
+  resources.defer(release);
+  resources.defer(showSecrets(() => secret));
+  resources.defer(async () => void (await Promise.all(nodes.map((each) => each.stop()))));
   const isReady = async (each: RoleProcess): Promise<boolean> => {
     signal.throwIfAborted();
     if (each.pid === undefined) throw new Error(`node ${each.member.id} does not run: ${each.lastEnd}`);
@@ -50,7 +50,7 @@ export async function startNodes(data: string, hasTls: boolean, quota: string, s
     const acceptors = new Map(ofRole('acceptor').map(({ id, grpc }) => [id, grpc]));
     await Promise.all([createCluster(CLUSTER, acceptors, { tls, secret }), ready()]);
   } catch (error) {
-    await held.release();
+    await resources.disposeAsync();
     throw error;
   }
   return {
@@ -61,7 +61,7 @@ export async function startNodes(data: string, hasTls: boolean, quota: string, s
     pid: (_, id) => node(id).pid,
     kill: (_, id, name = 'SIGKILL') => node(id).signal(name),
     restart: (_, id) => node(id).restartNow(),
-    stop: () => held.release(),
+    stop: disposeOnce(resources),
   };
 }
 

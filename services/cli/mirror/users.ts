@@ -3,7 +3,7 @@
  * for a large source. So one snapshot is read at the start, and a second at the switch only if users or roles may have
  * changed.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
@@ -38,21 +38,17 @@ export async function fetchUsers(source: StoreClient, { io, json }: StoreContext
   const { users } = await source.call(AuthService.userList, {}, { repeatable: true });
   if (users.length === 0) return { auth: false, records: await Array.fromAsync(fetchRolesAndUsers(source)), version };
   if (!json) io.out('reading users and passwords from a snapshot of the source');
-  const folder = await mkdtemp(join(tmpdir(), 'synod-import-'));
-  try {
-    const file = join(folder, 'snapshot');
-    await saveSnapshot(source, file, io.signal);
-    return await withSnapshot(file, async (all) => {
-      const records: Recorded[] = [];
-      let auth = false;
-      for await (const record of all) {
-        if (record.$case === 'key') break;
-        if (record.$case === 'origin') auth = record.value.auth;
-        if (record.$case === 'role' || record.$case === 'user') records.push(record);
-      }
-      return { auth, records, version };
-    });
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  await using scratch = await mkdtempDisposable(join(tmpdir(), 'synod-import-'));
+  const file = join(scratch.path, 'snapshot');
+  await saveSnapshot(source, file, io.signal);
+  return await withSnapshot(file, async (all) => {
+    const records: Recorded[] = [];
+    let auth = false;
+    for await (const record of all) {
+      if (record.$case === 'key') break;
+      if (record.$case === 'origin') auth = record.value.auth;
+      if (record.$case === 'role' || record.$case === 'user') records.push(record);
+    }
+    return { auth, records, version };
+  });
 }

@@ -5,8 +5,8 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { TIMER_MS_MAX } from '../../../shared/process/clock.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -55,7 +55,7 @@ export async function runCommand(
   try {
     const [code, name] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
     await ending;
-    return code ?? 128 + (name === null ? 0 : constants.signals[name]);
+    return name === null ? (code as number) : convertProcessSignalToExitCode(name);
   } catch (error) {
     throw new UsageError(`${program} cannot be run: ${messageOf(error)}`);
   } finally {

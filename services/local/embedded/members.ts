@@ -10,7 +10,7 @@ import { openFolder } from '../../../shared/process/disk.ts';
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { KEEP_FOLDERS } from '../../../shared/ops/diagnosis/render.ts';
-import { Held, Launcher } from '../launcher.ts';
+import { disposeOnce, Launcher } from '../launcher.ts';
 import type { Plan } from '../launcher.ts';
 import { claimPortBase, layout } from '../layout.ts';
 import type { Launched, Patience } from '../ready.ts';
@@ -40,7 +40,8 @@ export interface Abilities {
 export class Members {
   /** The id of the cluster. */
   readonly cluster: string;
-  readonly #held: Held;
+  readonly #resources: AsyncDisposableStack;
+  readonly #dispose: () => Promise<void>;
   readonly #launcher: Launcher<Member>;
   readonly #onError: (error: Error) => void;
   #isStarted = false;
@@ -52,27 +53,27 @@ export class Members {
   static async start(options: ClusterOptions, abilities: Abilities): Promise<Members> {
     // Make the path absolute, because the process may change its working directory before a member restarts.
     const data = options.data === undefined ? undefined : resolve(options.data);
-    const held = new Held();
+    const resources = new AsyncDisposableStack();
     let members: Members | undefined;
     try {
       if (data !== undefined) {
         await openFolder(data);
         const lock = await lockFolder(data, (reason) => members?.fail(new SynodError('FAILED_PRECONDITION', reason)));
-        held.add(() => lock.release());
+        resources.defer(() => lock.release());
       }
       const record = recordOf(data, options);
       const { base, release } = await claimPortBase(options.portBase);
-      held.add(release);
+      resources.defer(release);
       const shape = { ...record.local, quorum: record.quorum, proposers: options.proposers ?? USUAL.proposer };
       const save: Plan['save'] = (next) => {
         if (data !== undefined) writeLocalRecord(data, next);
       };
       const plan = { record, save, secret: newId(), shape, portBase: base };
-      members = new Members(plan, held, { ...options, ...abilities, data });
+      members = new Members(plan, resources, { ...options, ...abilities, data });
       await members.#start();
       return members;
     } catch (error) {
-      await held.release().catch(() => undefined);
+      await resources.disposeAsync().catch(() => undefined);
       const hasRefused = members?.all.some(
         ({ member, refusal }) => member.role === 'acceptor' && refusal !== undefined,
       );
@@ -80,11 +81,12 @@ export class Members {
     }
   }
 
-  private constructor(plan: Plan, held: Held, options: ClusterOptions & Abilities) {
+  private constructor(plan: Plan, resources: AsyncDisposableStack, options: ClusterOptions & Abilities) {
     const { data, keepRevisions = KEEP_REVISIONS, machines, onError = warn } = options;
-    const launcher = new Launcher<Member>(plan, held);
+    const launcher = new Launcher<Member>(plan, resources);
     this.cluster = plan.record.cluster;
-    this.#held = held;
+    this.#resources = resources;
+    this.#dispose = disposeOnce(resources);
     this.#launcher = launcher;
     this.#onError = onError;
     // All settings that are not listed here keep their production defaults.
@@ -126,7 +128,7 @@ export class Members {
 
   /** Throws FAILED_PRECONDITION once `close` was called. */
   requireOpen(): void {
-    if (this.#held.isReleased) throw new SynodError('FAILED_PRECONDITION', 'the cluster is closed');
+    if (this.#resources.disposed) throw new SynodError('FAILED_PRECONDITION', 'the cluster is closed');
   }
 
   /** Resolves when all running members are ready, or lack only a state machine module. */
@@ -151,8 +153,8 @@ export class Members {
    * directory.
    */
   close(lastWork: readonly Promise<void>[] = []): Promise<void> {
-    if (!this.#held.isReleased) this.#held.add(() => Promise.allSettled(lastWork));
-    return this.#held.release();
+    if (!this.#resources.disposed) this.#resources.defer(async () => void (await Promise.allSettled(lastWork)));
+    return this.#dispose();
   }
 
   async #start(): Promise<void> {
