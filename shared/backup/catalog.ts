@@ -51,6 +51,8 @@ export interface Catalog {
   readonly chains: readonly Chain[];
   /** For people: the files that should be there, and are not. */
   readonly missing: readonly string[];
+  /** The command's flag for a point in time, for errors that suggest another time. */
+  readonly timeFlag: '--at' | '--to';
 }
 
 /** Points that follow one another closely. */
@@ -122,7 +124,7 @@ export async function readCatalog(target: Target): Promise<Catalog> {
     if (bytes === undefined) missing.push(`${name} is missing`);
     else if (chain.bases.at(-1)?.name !== name) chain.bases.push({ number: completes, name, bytes, point: segment });
   }
-  return { target, cluster, first, chains, missing };
+  return { target, cluster, first, chains, missing, timeFlag: '--at' };
 }
 
 /** What a lost label said. Nobody could write an encrypted one by hand. */

@@ -86,7 +86,7 @@ async function fill(catalog: Catalog, store: Replica, how: Rebuild): Promise<Reb
   for (const log of how.expected?.keys() ?? []) replay.compare(log);
   let point: Segment | undefined;
   for await (const [segment, target] of fetchAhead(catalog.target, segments)) {
-    const before = point && `The last point before it: --at ${isoTime(point.time)}`;
+    const before = point && `The last point before it: ${catalog.timeFlag} ${isoTime(point.time)}`;
     await replay.take(segment.name, target).catch(advise(before ?? 'The snapshot before it cannot be used without it'));
     if (segment.name < base.point.name) continue;
     point = segment;

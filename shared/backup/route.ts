@@ -59,7 +59,7 @@ function pointAt(catalog: Catalog, time: number): Segment {
 function unreachable(catalog: Catalog, what: string, why: string, time = Infinity): SynodError {
   const spans = spansOf(catalog);
   const nearest = [spans.findLast(({ to }) => to.time < time)?.to, spans.find(({ from }) => from.time > time)?.from];
-  const others = nearest.flatMap((point) => (point === undefined ? [] : `--at ${isoTime(point.time)}`));
+  const others = nearest.flatMap((point) => (point === undefined ? [] : `${catalog.timeFlag} ${isoTime(point.time)}`));
   const causes = [...new Set([why, ...catalog.missing])].join('; ');
   const advice = others.length === 0 ? '' : `. The nearest that can: ${others.join(' or ')}`;
   return new SynodError('OUT_OF_RANGE', `${what} cannot be restored: ${causes}${advice}`);

@@ -84,7 +84,7 @@ export async function logOfStore(catalog: Catalog, question: StoreQuestion): Pro
     const found = stores.find(({ name, number }) => name === given || String(number) === given);
     if (found !== undefined) return storeLog(found.number);
     const names = [DEFAULT_STORE, ...stores].map(({ name }) => name).join(', ');
-    const advice = isRevision ? '. For a store that was deleted, give its number, or use --at' : '';
+    const advice = isRevision ? `. For a store that was deleted, give its number, or use ${catalog.timeFlag}` : '';
     throw new SynodError('NOT_FOUND', `there was no store "${given}" at ${isoTime(time)}, only: ${names}${advice}`);
   });
 }

@@ -31,7 +31,8 @@ export function withKeysOfBackup<T>(
   io: Io,
   use: (keys: Keys) => Promise<T>,
 ): Promise<T> {
-  return withCatalog(where, options, io, async (catalog) => {
+  return withCatalog(where, options, io, async (opened) => {
+    const catalog = { ...opened, timeFlag: '--to' } as const;
     const question = { ...(await workOf(options, io)), store: options.store, point };
     const log = await logOfStore(catalog, question);
     const number = String(storeNumber(log));
@@ -52,9 +53,5 @@ export function withKeysOfBackup<T>(
       const { from, below } = boundsOf(span.key, span.rangeEnd);
       return use(found.keys(from, below));
     });
-  }).catch((error: unknown) => {
-    // The advice in these errors names the flag of `backup restore`.
-    if (!(error instanceof SynodError) || !error.message.includes('--at')) throw error;
-    throw new SynodError(error.code, error.message.replaceAll(/--at\b/g, '--to'), error.outcome, error);
   });
 }
