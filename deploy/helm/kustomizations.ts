@@ -45,17 +45,17 @@ export function kustomizations(root: string): Record<string, string> {
   const objectsWith = (components: readonly string[]): KubeObject[] =>
     render(root, { values: valuesOf(components) }).map(withoutChecksum);
   const base = objectsWith([]);
-  const folders: Record<string, Folder> = { base: baseFolder(base) };
+  const directories: Record<string, Directory> = { base: baseDirectory(base) };
   for (const [name, { after, resources }] of Object.entries(COMPONENTS))
-    folders[`components/${name}`] = componentFolder(
+    directories[`components/${name}`] = componentDirectory(
       after === undefined ? base : objectsWith(after),
       objectsWith([...(after ?? []), name]),
       resources,
     );
   return Object.fromEntries(
-    Object.entries(folders).flatMap(([folder, files]) =>
+    Object.entries(directories).flatMap(([directory, files]) =>
       Object.entries(files).map(([file, documents]) => [
-        `deploy/kubernetes/${folder}/${file}`,
+        `deploy/kubernetes/${directory}/${file}`,
         HEADER + documents.map((each) => stringify(each, { lineWidth: 0 })).join('---\n'),
       ]),
     ),
@@ -63,9 +63,9 @@ export function kustomizations(root: string): Record<string, string> {
 }
 
 /** The YAML documents in each file of one directory, by file name. */
-type Folder = Record<string, readonly object[]>;
+type Directory = Record<string, readonly object[]>;
 
-function baseFolder(objects: readonly KubeObject[]): Folder {
+function baseDirectory(objects: readonly KubeObject[]): Directory {
   const init = objects.find((each) => nameOf(each) === 'Role/synod-init') as KubeObject & {
     rules: [{ resourceNames: string[] }];
   };
@@ -96,11 +96,11 @@ function baseFolder(objects: readonly KubeObject[]): Folder {
   };
 }
 
-function componentFolder(
+function componentDirectory(
   without: readonly KubeObject[],
   all: readonly KubeObject[],
   more: readonly string[] = [],
-): Folder {
+): Directory {
   const added: KubeObject[] = [];
   const configMapGenerator: object[] = [];
   const patches: object[] = [];

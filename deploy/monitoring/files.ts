@@ -17,7 +17,7 @@ import { layout } from '../../services/local/layout.ts';
 /** The dashboards by the name of their file. The overview comes first. */
 export const DASHBOARDS = { cluster, proposer, acceptor, learner, stores, fast } as const;
 
-const FOLDER = 'deploy/monitoring';
+const DIRECTORY = 'deploy/monitoring';
 
 /**
  * Returns the contents of the generated files, by their paths relative to the repository root. `read` reads a file of
@@ -26,13 +26,13 @@ const FOLDER = 'deploy/monitoring';
 export function madeFiles(read: (path: string) => string): Record<string, string> {
   const made: Record<string, string> = {};
   for (const [name, dashboard] of Object.entries(DASHBOARDS))
-    made[`${FOLDER}/grafana/dashboards/synod-${name}.json`] = dashboardText(dashboard);
-  made[`${FOLDER}/prometheus/prometheus.yaml`] = prometheusConfig({
+    made[`${DIRECTORY}/grafana/dashboards/synod-${name}.json`] = dashboardText(dashboard);
+  made[`${DIRECTORY}/prometheus/prometheus.yaml`] = prometheusConfig({
     cluster: 'local',
     targets: layout({ acceptors: 3, proposers: 2, learners: 2 }, 7_000, '').map(({ http }) => http),
     ruleFiles: 'rules/*.yaml',
   });
-  made[`${FOLDER}/prometheus/prometheus-rule.yaml`] = prometheusRule(read);
+  made[`${DIRECTORY}/prometheus/prometheus-rule.yaml`] = prometheusRule(read);
   return made;
 }
 

@@ -18,7 +18,7 @@ import { readDiskIdentity } from '../../shared/journal/disk-identity.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
 import { readFolder } from '../../shared/process/disk.ts';
-import { keptIn } from './folder.ts';
+import { tryReadRecord } from './data-directory.ts';
 import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
 import type { Member } from './layout.ts';
 import { decidersOf } from './ready.ts';
@@ -48,12 +48,12 @@ export interface OnDisk {
  * was created with. Rejects if `data` cannot be listed. Errors in one acceptor's directory are ignored, because that
  * acceptor reports them when it starts.
  */
-export async function acceptorsIn(data: string, first: number, portBase: number): Promise<OnDisk> {
+export async function findAcceptors(data: string, first: number, portBase: number): Promise<OnDisk> {
   const names = await readdir(data);
-  const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
-  const cluster = keptIn(data)?.cluster;
+  const directories = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
+  const cluster = tryReadRecord(data)?.cluster;
   const known = await Promise.all(
-    folders.map((id) => knownIn(join(data, `acceptor-${id}`), cluster).catch(() => undefined)),
+    directories.map((id) => readStoredConfiguration(join(data, `acceptor-${id}`), cluster).catch(() => undefined)),
   );
   const [later] = known.flatMap((each) => each?.newest ?? []).sort((a, b) => b.number - a.number);
   const disks = known.map((each) => each?.disk);
@@ -61,11 +61,11 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   // configuration pins it to another address and names a disk that is not here.
   const elsewhere = (later?.members ?? [])
     .filter(({ acceptor, disk, isPinned }) =>
-      acceptor > first ? !folders.includes(acceptor) : isPinned && !disks.includes(disk),
+      acceptor > first ? !directories.includes(acceptor) : isPinned && !disks.includes(disk),
     )
     .filter(({ acceptor, address }) => address !== memberOf('acceptor', acceptor, portBase, data).grpc)
     .map(({ acceptor }) => acceptor);
-  const ids = [...new Set([...folders, ...(later === undefined ? [] : idsOf(later))])];
+  const ids = [...new Set([...directories, ...(later === undefined ? [] : idsOf(later))])];
   return {
     later,
     elsewhere,
@@ -77,11 +77,11 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
  * Returns the newest configuration stored in an acceptor's directory, and the id of that disk. Returns undefined if it
  * stores none, or is not known to belong to `cluster`.
  */
-async function knownIn(
-  folder: string,
+async function readStoredConfiguration(
+  directory: string,
   cluster: string | undefined,
 ): Promise<{ readonly newest: Configuration; readonly disk: string } | undefined> {
-  const disk = readFolder(folder);
+  const disk = readFolder(directory);
   const newest = (await readConfigurations(disk)).history.at(-1);
   if (newest === undefined || cluster === undefined) return undefined;
   const identity = await readDiskIdentity(disk);
@@ -92,7 +92,7 @@ async function knownIn(
  * Whether this is a later-added acceptor that is not a member and whose data directory is gone. It must not be
  * restarted: that would recreate the directory, and it would keep running as a standby.
  */
-export function isLeaving({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
+export function isRemoved({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
   return role === 'acceptor' && id > first && !members.includes(id) && !existsSync(data);
 }
 
@@ -144,7 +144,7 @@ interface Advice {
 }
 
 /** Returns the notice for a standby, an acceptor that runs but is not a member, with the command that makes it one. */
-function standbyLine({ id, data: folder = '' }: Member, isLost: boolean, advice: Advice): string {
+function standbyLine({ id, data: directory = '' }: Member, isLost: boolean, advice: Advice): string {
   const { data, portBase, first, replaceAfter } = advice;
   const flags =
     (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`) +
@@ -154,11 +154,11 @@ function standbyLine({ id, data: folder = '' }: Member, isLost: boolean, advice:
     return (
       `acceptor ${id} runs as a standby: it is no member. To make it one: ${command('add')}` +
       (id > first
-        ? `\nTo stop it instead, delete ${folder}. If it was removed, keep that folder until the change is done.`
+        ? `\nTo stop it instead, delete ${directory}. If it was removed, keep that folder until the change is done.`
         : '')
     );
   return (
-    `acceptor ${id} has lost its data: ${folder} was deleted or replaced. The others go on if they are a quorum; ` +
+    `acceptor ${id} has lost its data: ${directory} was deleted or replaced. The others go on if they are a quorum; ` +
     'if not, see "After losing a majority" in docs/run/backup.md. ' +
     (replaceAfter === undefined
       ? `To copy their data to it and make it a member again: ${command('replace')}`
@@ -179,7 +179,7 @@ export interface FollowerOptions extends Advice {
 export class AcceptorFollower {
   readonly #options: FollowerOptions;
   /** The last line printed on each subject, so that an identical line is not printed again. */
-  readonly #said = new Map<string, string>();
+  readonly #lastLines = new Map<string, string>();
   /**
    * For each acceptor, its pid and the members' ids at the time it was last found ready. It can become a standby only
    * after one of these changes, so it is not polled until then.
@@ -201,7 +201,7 @@ export class AcceptorFollower {
    */
   async read(): Promise<readonly number[]> {
     const { data, first, portBase, launcher } = this.#options;
-    const onDisk = await acceptorsIn(data, first, portBase);
+    const onDisk = await findAcceptors(data, first, portBase);
     const { later, ids, elsewhere } = onDisk;
     for (const line of addressLines(onDisk, first, portBase, data)) this.#sayOnce(line, line);
     if (later !== undefined) launcher.deciders = { ...decidersOf(idsOf(later), later.quorum), elsewhere };
@@ -218,11 +218,11 @@ export class AcceptorFollower {
       if (launcher.isStopping) return;
       try {
         await this.#startAndStop();
-        this.#said.delete('folders');
+        this.#lastLines.delete('folders');
       } catch (error) {
         this.#sayOnce('folders', `The acceptors' folders cannot be read: ${messageOf(error)}. The cluster goes on.`);
       }
-      for (const each of launcher.ofRole('acceptor')) await this.#tell(each);
+      for (const each of launcher.ofRole('acceptor')) await this.#reportStandby(each);
     }
   }
 
@@ -238,26 +238,26 @@ export class AcceptorFollower {
       const isLeft = !wanted.includes(id) && !members.includes(id);
       if (!isLeft && !elsewhere.includes(id)) continue;
       await launcher.remove(each);
-      this.#said.delete(each.name);
+      this.#lastLines.delete(each.name);
       if (isLeft) say(`${each.name} is stopped: it is no member, and its folder is gone.`);
     }
     for (const id of wanted.filter((each) => !running.some(({ member }) => member.id === each)))
       await startAcceptor(id).then(
-        () => this.#said.delete(`start of ${id}`),
+        () => this.#lastLines.delete(`start of ${id}`),
         (error: unknown) =>
           this.#sayOnce(`start of ${id}`, `acceptor ${id} cannot be started, and is tried again: ${messageOf(error)}`),
       );
   }
 
   /** Prints a notice if an acceptor has become a standby, or has turned from a standby into a member. */
-  async #tell(each: RoleProcess): Promise<void> {
+  async #reportStandby(each: RoleProcess): Promise<void> {
     const { member, name } = each;
     const { ids, elsewhere = [] } = this.#options.launcher.deciders;
     const state = `${String(each.pid)} ${ids.join()}`;
     if (this.#readyAt.get(member.id) === state) return;
     if ((await each.whyNotReady()) === undefined) {
       this.#readyAt.set(member.id, state);
-      if (this.#said.delete(name))
+      if (this.#lastLines.delete(name))
         this.#options.say(`${name} is a member now. synodctl status shows whether it is still copying.`);
     }
     // If the member with this id runs elsewhere, `addressLines` has already printed a notice about this standby.
@@ -266,7 +266,7 @@ export class AcceptorFollower {
   }
 
   #sayOnce(subject: string, line: string): void {
-    if (this.#said.get(subject) !== line) this.#options.say(line);
-    this.#said.set(subject, line);
+    if (this.#lastLines.get(subject) !== line) this.#options.say(line);
+    this.#lastLines.set(subject, line);
   }
 }

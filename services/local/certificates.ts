@@ -22,12 +22,12 @@ export type Person = 'operator/admin' | 'client/app' | 'reader/prometheus';
  * `tls.id` needs, or undefined if its default works.
  */
 export async function certify(
-  folder: string,
+  directory: string,
   cluster: string,
   members: readonly Pick<Member, 'role' | 'id'>[],
   say: (line: string) => void = () => undefined,
 ): Promise<string | undefined> {
-  const keys = new KeyDirectory(join(folder, 'tls'));
+  const keys = new KeyDirectory(join(directory, 'tls'));
   const holders = [...members.map(holderOf), ...PEOPLE];
   // On the first start, all certificates are new, so do not print a line for each.
   await provideCertificates(
@@ -44,14 +44,14 @@ export async function certify(
 }
 
 /** Returns the paths of the TLS files of a member or user. */
-export function filesFor(folder: string, who: Pick<Member, 'role' | 'id'> | Person): Required<TlsFiles> {
-  const dir = resolve(folder, 'tls', (typeof who === 'string' ? holderFor(who) : holderOf(who)).name);
+export function filesFor(directory: string, who: Pick<Member, 'role' | 'id'> | Person): Required<TlsFiles> {
+  const dir = resolve(directory, 'tls', (typeof who === 'string' ? holderFor(who) : holderOf(who)).name);
   return { ca: join(dir, 'ca.crt'), cert: join(dir, 'tls.crt'), key: join(dir, 'tls.key') };
 }
 
 /** Returns a warning for a start without `--tls`, if the cluster has certificates from an earlier start. */
-export function withoutTlsLines(folder: string): string[] {
-  if (!existsSync(join(folder, 'tls'))) return [];
+export function withoutTlsLines(directory: string): string[] {
+  if (!existsSync(join(directory, 'tls'))) return [];
   return ['  TLS IS OFF, although this cluster has certificates: no caller needs one. Give --tls at every start.', ''];
 }
 

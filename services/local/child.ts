@@ -26,7 +26,7 @@ export interface End {
   /** True if the process exited because it rejected its settings or its data. */
   readonly hasRefused: boolean;
   /** The process's last output, from its log file. */
-  readonly said: string;
+  readonly output: string;
 }
 
 export interface Child {
@@ -44,7 +44,7 @@ export function startChild({ command, arguments: given, env, logFile, hasChannel
   const endOf = (how: string, hasRefused = false): End => ({
     how,
     hasRefused,
-    said: lastWords(logFile, logBegin, hasRefused),
+    output: readLastOutput(logFile, logBegin, hasRefused),
   });
   try {
     const child = spawn(command, given, {
@@ -95,7 +95,7 @@ export function openLog(file: string): number | undefined {
  * plain-text lines, or else its newest logged error. Output before a fatal error is ignored. If there is none and the
  * disk is full, returns a message saying so.
  */
-export function lastWords(file: string, begin: number, hasRefused = false): string {
+export function readLastOutput(file: string, begin: number, hasRefused = false): string {
   const all = readEnd(file, begin)
     .split('\n')
     .filter((line) => line.trim() !== '');
@@ -111,11 +111,11 @@ export function lastWords(file: string, begin: number, hasRefused = false): stri
   if (thrown !== undefined) return thrown;
   if (plain.length > 0) return plain.slice(-20).join('\n');
   for (const line of lines.reverse()) {
-    const said = parseLine(line);
-    if (said?.level === 'fatal' || said?.level === 'error') return said.msg;
+    const logged = parseLine(line);
+    if (logged?.level === 'fatal' || logged?.level === 'error') return logged.msg;
   }
-  const folder = dirname(file);
-  return (spaceIn(folder)?.free ?? Infinity) < LOG_BYTES_MIN ? fullText(folder) : '';
+  const directory = dirname(file);
+  return (spaceIn(directory)?.free ?? Infinity) < LOG_BYTES_MIN ? fullText(directory) : '';
 }
 
 /** With less free disk space than this, missing output is attributed to a full disk. */

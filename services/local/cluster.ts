@@ -5,10 +5,10 @@ import type { TlsFiles } from '../../shared/client/index.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { flagOf } from '../../shared/process/config/load.ts';
 import { inodeOf, makeFolder } from '../../shared/process/files.ts';
-import { AcceptorFollower, acceptorsIn, checkPortBase, isLeaving, NONE_ON_DISK } from './acceptors.ts';
+import { AcceptorFollower, findAcceptors, checkPortBase, isRemoved, NONE_ON_DISK } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
-import { claimFolder, isGone, refuseRunning } from './folder.ts';
-import type { ClaimedFolder } from './folder.ts';
+import { claimDirectory, isGone, refuseRunning } from './data-directory.ts';
+import type { ClaimedDirectory } from './data-directory.ts';
 import { disposeOnce, Launcher } from './launcher.ts';
 import type { Plan } from './launcher.ts';
 import {
@@ -23,8 +23,8 @@ import {
   memberOf,
 } from './layout.ts';
 import type { Member, Role, Shape } from './layout.ts';
-import { decidersOf, goesOn, refusals, suffices } from './ready.ts';
-import type { Patience } from './ready.ts';
+import { decidersOf, describeRefusal, refusals, suffices } from './ready.ts';
+import type { ReadyOptions } from './ready.ts';
 import { RoleProcess } from './role-process.ts';
 import type { RoleCommand } from './role-process.ts';
 
@@ -243,7 +243,7 @@ class Supervisor implements Cluster {
     await this.#readAcceptors();
     await this.#launcher.wait(
       chosen?.map(({ role, id }) => this.#of(role, id)),
-      this.#patience,
+      this.#readyOptions,
     );
   };
 
@@ -262,7 +262,7 @@ class Supervisor implements Cluster {
       onLate?.();
     };
     await launcher.becomeReady({
-      ...this.#patience,
+      ...this.#readyOptions,
       ...(laggardsMsMax !== undefined && { laggardsMsMax }),
       ...(laggardsMsMax !== undefined && launcher.hasRun && { learnersMsMax: LEARNERS_MS, onLate: waitOn }),
       onLaggards: (missing) =>
@@ -272,19 +272,19 @@ class Supervisor implements Cluster {
     // Report refusals only now that the other members are known to be enough. If a bad setting makes all members
     // refuse, the start has already failed with a single error.
     for (const each of launcher.members)
-      if (each.refusal !== undefined) this.#say(goesOn(each, launcher.deciders, launcher.members));
+      if (each.refusal !== undefined) this.#say(describeRefusal(each, launcher.deciders, launcher.members));
     this.#follow();
   }
 
   async wipe(role: 'acceptor' | 'learner', id: number): Promise<void> {
     const each = this.#of(role, id);
     await each.restartNow(() => removeData(each.member));
-    if (role === 'acceptor') await this.#launcher.wait([each], { ...this.#patience, takesStandbys: true });
+    if (role === 'acceptor') await this.#launcher.wait([each], { ...this.#readyOptions, takesStandbys: true });
   }
 
   async addAcceptor(id: number): Promise<Member> {
     const each = await this.#startAcceptor(id);
-    await this.#launcher.wait([each], { ...this.#patience, takesStandbys: true });
+    await this.#launcher.wait([each], { ...this.#readyOptions, takesStandbys: true });
     return each.member;
   }
 
@@ -294,7 +294,7 @@ class Supervisor implements Cluster {
     removeData(each.member);
   }
 
-  get #patience(): Patience {
+  get #readyOptions(): ReadyOptions {
     const { readyMsMax = READY_MS, signal } = this.#options;
     const check = (): void => {
       if (signal?.aborted === true) throw new SynodError('CANCELLED', 'The start was given up.');
@@ -332,7 +332,7 @@ class Supervisor implements Cluster {
   #onRefused(who: RoleProcess): void {
     const { deciders, members } = this.#launcher;
     if (!suffices(deciders, members)) this.#reportRefusal(refusals(members).join('\n'));
-    else if (this.#isStarted) this.#say(goesOn(who, deciders, members));
+    else if (this.#isStarted) this.#say(describeRefusal(who, deciders, members));
     else if (this.#acceptors.isFollowing) this.#say(`${who.refusal ?? ''} (log ${who.logFile})`);
   }
 
@@ -346,7 +346,7 @@ class Supervisor implements Cluster {
       this.#reportRefusal(error.message);
       return 'never';
     }
-    const leaves = isLeaving(member, this.#site.shape.acceptors, this.#launcher.deciders.ids);
+    const leaves = isRemoved(member, this.#site.shape.acceptors, this.#launcher.deciders.ids);
     return leaves && this.#acceptors.isFollowing ? 'later' : 'now';
   }
 
@@ -361,7 +361,7 @@ class Supervisor implements Cluster {
       restart,
       stopMsMax,
       command: roleCommand,
-      logFolder: this.#site.logs,
+      logDirectory: this.#site.logs,
       say: this.#say,
       hasRun: () => this.#launcher.hasRun,
       whenToRestart: () => this.#whenToRestart(member),
@@ -404,7 +404,7 @@ function removeData({ data }: Member): void {
   if (data !== undefined) rmSync(data, { recursive: true, force: true });
 }
 
-interface Site extends Plan, Pick<ClaimedFolder, 'logs'> {
+interface Site extends Plan, Pick<ClaimedDirectory, 'logs'> {
   readonly members: readonly Member[];
   /** The setting `tls.id`, if the certificates come from the authority of an earlier cluster. */
   readonly idForm: string | undefined;
@@ -420,12 +420,12 @@ async function claimSite(options: ClusterOptions, shape: Shape, resources: Async
   await refuseRunning(data);
   const portBase = await claimPorts(options.portBase ?? 7000, shape, resources);
   // Ignore errors here: the directory may not exist yet, and any other problem is reported when it is locked below.
-  const onDisk = await acceptorsIn(data, shape.acceptors, portBase).catch(() => NONE_ON_DISK);
+  const onDisk = await findAcceptors(data, shape.acceptors, portBase).catch(() => NONE_ON_DISK);
   checkPortBase(onDisk, shape.acceptors, portBase, data);
   const further = onDisk.ids.flatMap((id) => (id > shape.acceptors ? memberOf('acceptor', id, portBase, data) : []));
   const members = await besideEtcd([...layout(shape, portBase, data), ...further], portBase);
   await checkPorts(members, tls);
-  const claimed = await claimFolder(data, shape, portBase);
+  const claimed = await claimDirectory(data, shape, portBase);
   resources.defer(claimed.release);
   const idForm = tls ? await certify(data, claimed.record.cluster, members, options.say) : undefined;
   return {

@@ -40,7 +40,7 @@ const STORE_LOGIN = ['SYNOD_USER', 'SYNOD_PASSWORD'];
 export class LocalConsole {
   readonly #options: Options;
   readonly #logFile: string;
-  #members: HurtMembers | undefined;
+  #members: FaultedMembers | undefined;
   #child: ChildProcess | undefined;
   #url: Promise<string | undefined> = Promise.resolve(undefined);
   #ended: Promise<unknown> = Promise.resolve();
@@ -53,7 +53,7 @@ export class LocalConsole {
 
   /** Starts the console in the background. A failure is printed, not thrown. */
   start(cluster: Supervised): void {
-    this.#members = new HurtMembers(cluster);
+    this.#members = new FaultedMembers(cluster);
     this.#url = this.#run(cluster, this.#members).catch((error: unknown) => {
       this.#options.say(`The console cannot be started: ${messageOf(error)}. The cluster goes on without it.`);
       return undefined;
@@ -86,7 +86,7 @@ export class LocalConsole {
       this.#child?.kill('SIGKILL');
   }
 
-  async #run(cluster: Supervised, members: HurtMembers): Promise<string | undefined> {
+  async #run(cluster: Supervised, members: FaultedMembers): Promise<string | undefined> {
     const usual = cluster.portBase + CONSOLE_PORT;
     const port = (await isFree(usual)) ? usual : 0;
     if (this.#isStopping) return undefined;
@@ -122,7 +122,7 @@ export class LocalConsole {
     return startChild({ command: process.execPath, arguments: given, env, logFile: this.#logFile, hasChannel: true });
   }
 
-  async #obey(members: HurtMembers, order: Order | undefined): Promise<Omit<FromSupervisor, 'call'>> {
+  async #obey(members: FaultedMembers, order: Order | undefined): Promise<Omit<FromSupervisor, 'call'>> {
     try {
       if (order !== undefined && !this.#options.faults)
         throw new SynodError('PERMISSION_DENIED', 'the cluster was started without --faults');
@@ -139,11 +139,11 @@ export class LocalConsole {
     }
   }
 
-  async #onEnd({ how, said: last }: End): Promise<void> {
+  async #onEnd({ how, output: last }: End): Promise<void> {
     if (this.#isStopping) return;
-    const said = last.replaceAll('\n', ' ').slice(0, 500);
+    const text = last.replaceAll('\n', ' ').slice(0, 500);
     this.#options.say(
-      `The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`,
+      `The console ${how}${text === '' ? '' : `: ${text}`} (log ${this.#logFile}). The cluster goes on without it.`,
     );
     // Revive the members that the console has killed or paused, because nothing else would.
     await this.#members?.reviveAll();
@@ -153,9 +153,9 @@ export class LocalConsole {
 const DONE = { kill: 'killed', pause: 'paused', revive: 'brought back' } as const;
 
 /** Tracks the members that the console has killed or paused. */
-class HurtMembers {
+class FaultedMembers {
   readonly #cluster: Supervised;
-  #hurt: readonly (Hurt[number] & { readonly pid: number })[] = [];
+  #faulted: readonly (Hurt[number] & { readonly pid: number })[] = [];
 
   constructor(cluster: Supervised) {
     this.#cluster = cluster;
@@ -163,7 +163,7 @@ class HurtMembers {
 
   /** The members that are still killed or paused. Those that were restarted or removed by other means are dropped. */
   get all(): Hurt {
-    this.#hurt = this.#hurt.filter(({ role, id, what, pid }) => {
+    this.#faulted = this.#faulted.filter(({ role, id, what, pid }) => {
       try {
         const now = this.#cluster.pid(role, id);
         return now === pid || (now === undefined && what === 'kill');
@@ -171,7 +171,7 @@ class HurtMembers {
         return false;
       }
     });
-    return this.#hurt.map(({ role, id, what }) => ({ role, id, what }));
+    return this.#faulted.map(({ role, id, what }) => ({ role, id, what }));
   }
 
   /**
@@ -184,15 +184,15 @@ class HurtMembers {
     const isIt = (each: Hurt[number]): boolean => each.role === role && each.id === id;
     const was = this.all.find(isIt)?.what;
     if (was === (what === 'revive' ? undefined : what)) return false;
-    const others = this.#hurt.filter((each) => !isIt(each));
+    const others = this.#faulted.filter((each) => !isIt(each));
     if (what === 'revive') {
-      this.#hurt = others;
+      this.#faulted = others;
       if (was === 'pause') cluster.kill(role, id, 'SIGCONT');
       else await cluster.restart(role, id);
       return true;
     }
     if (pid === undefined || was === 'kill') throw new SynodError('FAILED_PRECONDITION', `${role} ${id} does not run`);
-    this.#hurt = [...others, { role, id, what, pid }];
+    this.#faulted = [...others, { role, id, what, pid }];
     if (what === 'pause') cluster.kill(role, id, 'SIGSTOP');
     else await cluster.keepDown(role, id);
     return true;

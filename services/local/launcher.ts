@@ -12,7 +12,7 @@ import type { ClusterRecord } from '../../shared/ops/directory/record.ts';
 import { idsUpTo, MAJORITY, memberOf, ROLES } from './layout.ts';
 import type { Member, Role, Shape } from './layout.ts';
 import { decidersOf, waitReady } from './ready.ts';
-import type { Deciders, Launched, Patience } from './ready.ts';
+import type { Deciders, Launched, ReadyOptions } from './ready.ts';
 
 export interface Plan {
   /** The cluster record. Its `isFinished` is set if the cluster was ready at an earlier start, or was restored. */
@@ -137,8 +137,8 @@ export class Launcher<M extends Launched> {
    * Waits until the started cluster is ready. A new cluster is initialized concurrently with the wait, because only the
    * wait detects a member that crashes or refuses to run.
    */
-  async becomeReady(patience: Patience): Promise<void> {
-    if (this.#hasRun) return this.wait(undefined, patience);
+  async becomeReady(options: ReadyOptions): Promise<void> {
+    if (this.#hasRun) return this.wait(undefined, options);
     const { tls, secret, save } = this.#plan;
     let { record } = this.#plan;
     const over = new AbortController();
@@ -158,7 +158,7 @@ export class Launcher<M extends Launched> {
       );
     });
     try {
-      await this.wait(undefined, patience);
+      await this.wait(undefined, options);
     } finally {
       over.abort();
       await initialised;
@@ -168,12 +168,12 @@ export class Launcher<M extends Launched> {
   }
 
   /** Calls `waitReady`, and also rejects if `fail` has been called. */
-  wait(chosen: readonly M[] | undefined, patience: Patience): Promise<void> {
+  wait(chosen: readonly M[] | undefined, options: ReadyOptions): Promise<void> {
     const check = (ready: readonly Launched[]): void => {
       if (this.#failure !== undefined) throw this.#failure;
-      patience.check?.(ready);
+      options.check?.(ready);
     };
-    return waitReady(this, chosen, { ...patience, check });
+    return waitReady(this, chosen, { ...options, check });
   }
 
   #first(role: Role): [id: number, address: string][] {

@@ -30,7 +30,7 @@ import { startCluster } from './cluster.ts';
 import type { Cluster } from './cluster.ts';
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
-import { learnersIn } from './folder.ts';
+import { learnersIn } from './data-directory.ts';
 import { MAJORITY, idsUpTo } from './layout.ts';
 import { outliveErrors, stopRequest } from './signals.ts';
 
@@ -213,10 +213,10 @@ async function sayMissingValues(
     const running = learners
       .filter(({ place }) => cluster.refusal('learner', place.id) === undefined)
       .map(({ said }) => said);
-    const isHeard = running.every((said) => typeof said !== 'string');
-    const missing = isHeard ? missingValues(learners) : undefined;
+    const haveAllAnswered = running.every((said) => typeof said !== 'string');
+    const missing = haveAllAnswered ? missingValues(learners) : undefined;
     if (missing !== undefined) say(`\nVALUES ARE MISSING: ${lineOf({ reason: missing })} ${advice}.`);
-    if (missing !== undefined || (isHeard && running.every((said) => isReady(said)))) return;
+    if (missing !== undefined || (haveAllAnswered && running.every((said) => isReady(said)))) return;
     await sleep(DEFAULT_TIMING.callMs, undefined, { ref: false });
   }
 }
@@ -226,10 +226,10 @@ async function sayMissingValues(
  * still have them.
  */
 function whereToLook(data: string, learners: number): string {
-  const folderOf = (id: number): string => join(data, `learner-${id}`);
-  const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(folderOf(id)));
+  const directoryOf = (id: number): string => join(data, `learner-${id}`);
+  const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(directoryOf(id)));
   if (last === undefined) return KEEP_FOLDERS;
-  return `${folderOf(last)} is not in use, and may have them: start again with --learners ${last}. ${KEEP_FOLDERS}`;
+  return `${directoryOf(last)} is not in use, and may have them: start again with --learners ${last}. ${KEEP_FOLDERS}`;
 }
 
 function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {

@@ -45,7 +45,7 @@ const MEMBER_CHECK = 'member: ';
  * Determines from an acceptor's failed readiness checks, each formatted as `name: why`, whether it is a standby. If the
  * cluster has never run, an empty acceptor is only waiting for init, and does not count as lost.
  */
-export function standbyOf(failed: readonly string[], hasRun: boolean): Standby | undefined {
+export function detectStandby(failed: readonly string[], hasRun: boolean): Standby | undefined {
   // Look only at the check `member`, which only acceptors have. Other checks may quote a standby's response.
   const why = failed.find((check) => check.startsWith(MEMBER_CHECK))?.slice(MEMBER_CHECK.length) ?? '';
   const code = codeInCheck(why);
@@ -105,7 +105,11 @@ export function suffices(
 }
 
 /** Returns the notice for a member that refuses to run while the cluster continues without it. */
-export function goesOn(who: Launched, { ids, elsewhere = [] }: Deciders, processes: readonly Launched[]): string {
+export function describeRefusal(
+  who: Launched,
+  { ids, elsewhere = [] }: Deciders,
+  processes: readonly Launched[],
+): string {
   const { role } = who.member;
   const members = processes.filter(
     ({ member }) =>
@@ -119,7 +123,7 @@ export function goesOn(who: Launched, { ids, elsewhere = [] }: Deciders, process
   );
 }
 
-export interface Patience {
+export interface ReadyOptions {
   /** The time after which `onLate` is called. Milliseconds. */
   readonly readyMsMax: number;
   /**
@@ -168,48 +172,46 @@ const LONG_MS = 10_000;
 export async function waitReady(
   present: Present,
   chosen: readonly Launched[] | undefined,
-  patience: Patience,
+  options: ReadyOptions,
 ): Promise<void> {
-  const { readyMsMax, needed = [], onLate = giveUp, say = () => undefined } = patience;
+  const { readyMsMax, needed = [], onLate = giveUp, say = () => undefined } = options;
   const began = performance.now();
   let goesOnAt = Infinity;
-  for (let isTold = false, isLate = false; ;) {
+  for (let hasReportedDelay = false, isLate = false; ;) {
     const { deciders, members } = present;
     const asked = chosen ?? members.filter(({ refusal }) => refusal === undefined);
     const answers = await Promise.all(asked.map(async (each) => ({ each, why: await each.whyNotReady() })));
     const ready = answers.flatMap(({ each, why }) => (why === undefined ? each : []));
-    patience.check?.(ready);
+    options.check?.(ready);
     const isAwaited = ({ standby, member }: Launched): boolean =>
-      standby === undefined ||
-      needed.includes(member.role) ||
-      (chosen !== undefined && patience.takesStandbys !== true);
+      standby === undefined || needed.includes(member.role) || (chosen !== undefined && options.takesStandbys !== true);
     const unready = answers.filter(({ each, why }) => why !== undefined && isAwaited(each));
     // For explicitly chosen members, only a refusal is fatal. A standby among them may still be made a member.
     const refused = chosen?.flatMap(({ refusal }) => refusal ?? []) ?? refusals(members);
     if (chosen === undefined ? !suffices(deciders, members) : refused.length > 0)
       throw new SynodError('FAILED_PRECONDITION', refused.join('\n'));
     if (unready.length === 0) return;
-    requireStaysUp(present, asked, chosen === undefined && patience.laggardsMsMax !== undefined);
+    requireStaysUp(present, asked, chosen === undefined && options.laggardsMsMax !== undefined);
 
     const missing = [...unready.map(({ each, why = '' }) => `${each.name}: ${why}${logOf(each)}`), ...refused];
     const now = performance.now();
     if (!unready.some(({ each }) => needed.includes(each.member.role))) {
-      goesOnAt = Math.min(goesOnAt, now + graceMs(present, ready, patience));
-      if (now >= goesOnAt) return patience.onLaggards?.(missing);
+      goesOnAt = Math.min(goesOnAt, now + graceMs(present, ready, options));
+      if (now >= goesOnAt) return options.onLaggards?.(missing);
     }
     if (now - began >= readyMsMax && !isLate) {
       onLate(`the cluster was not ready within ${readyMsMax / 1000} s:\n  ${missing.join('\n  ')}`);
       isLate = true;
     }
-    if (now - began > LONG_MS && !isTold) {
+    if (now - began > LONG_MS && !hasReportedDelay) {
       const who = unready.length > 2 ? `${unready.length} members` : unready.map(({ each }) => each.name).join(' and ');
       say(`Still waiting for ${who}; see the logs in ${dirname(asked[0]?.logFile ?? '')}`);
       // Print the refusals too. A new or restored cluster needs more than a quorum of its acceptors, so a single
       // refusal can be the cause of the wait.
       for (const line of refused) say(line);
-      isTold = true;
+      hasReportedDelay = true;
     }
-    await new Promise((resolve) => setTimeout(resolve, patience.lookMs ?? 50));
+    await new Promise((resolve) => setTimeout(resolve, options.lookMs ?? 50));
   }
 }
 
@@ -234,8 +236,8 @@ function requireStaysUp({ deciders, members }: Present, asked: readonly Launched
 }
 
 /** Returns how much longer to wait for the members that are not ready, given the ones that are. */
-function graceMs({ deciders, members }: Present, ready: readonly Launched[], patience: Patience): number {
-  const { laggardsMsMax = Infinity, learnersMsMax = Infinity } = patience;
+function graceMs({ deciders, members }: Present, ready: readonly Launched[], options: ReadyOptions): number {
+  const { laggardsMsMax = Infinity, learnersMsMax = Infinity } = options;
   if (suffices(deciders, members, (each) => ready.includes(each))) return laggardsMsMax;
   // Limit the wait even if no learner is ready. One broken log can keep all learners from becoming ready while they
   // serve all other logs, and removing that log requires a running cluster.

@@ -13,7 +13,7 @@ import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { startChild } from './child.ts';
 import type { End } from './child.ts';
 import type { Member, Role } from './layout.ts';
-import { standbyOf } from './ready.ts';
+import { detectStandby } from './ready.ts';
 import type { Launched, Standby } from './ready.ts';
 
 /** Returns the program that runs a member, and the arguments to put before the member's flags. */
@@ -36,7 +36,7 @@ export interface RoleProcessOptions {
   readonly ca: string | undefined;
   readonly restart: boolean;
   readonly command: RoleCommand | undefined;
-  readonly logFolder: string;
+  readonly logDirectory: string;
   /** How long the process may take to exit after SIGTERM before it is killed. Default 10 s. */
   readonly stopMsMax?: number | undefined;
   readonly say: (line: string) => void;
@@ -86,7 +86,7 @@ export class RoleProcess implements Launched {
     this.#options = options;
     this.member = options.member;
     this.name = `${options.member.role} ${options.member.id}`;
-    this.logFile = join(options.logFolder, `${options.member.role}-${options.member.id}.log`);
+    this.logFile = join(options.logDirectory, `${options.member.role}-${options.member.id}.log`);
     this.#restart = options.restart;
   }
 
@@ -196,7 +196,7 @@ export class RoleProcess implements Launched {
       const response = await this.#askReadyz();
       const body = await text(response);
       const failed = body.split('\n').flatMap((line) => (line.startsWith('[-] ') ? line.slice(4) : []));
-      this.#standby = standbyOf(failed, this.#options.hasRun?.() === true);
+      this.#standby = detectStandby(failed, this.#options.hasRun?.() === true);
       const isReady = response.statusCode === 200;
       if (isReady || this.#standby !== undefined) this.#restarts = 0;
       return isReady ? undefined : (failed.join('; ') || body.trim()).slice(0, 300);
@@ -222,10 +222,10 @@ export class RoleProcess implements Launched {
     return ((await once(request, 'response')) as [IncomingMessage])[0];
   }
 
-  #onExit({ how, said, hasRefused }: End, ranMs: number): void {
-    this.#lastEnd = `it ${how}${said === '' ? '' : `: ${said.slice(0, 500)}`}`;
+  #onExit({ how, output, hasRefused }: End, ranMs: number): void {
+    this.#lastEnd = `it ${how}${output === '' ? '' : `: ${output.slice(0, 500)}`}`;
     if (hasRefused) {
-      this.#refusal = `${this.name} refused to run: ${said === '' ? `it could not say why in ${this.logFile}` : said}`;
+      this.#refusal = `${this.name} refused to run: ${output === '' ? `it could not say why in ${this.logFile}` : output}`;
       return this.#options.onRefused(this);
     }
     if (!this.#restart || this.#isKeptDown) return;

@@ -76,7 +76,7 @@ function nodeOf(learner: Member, data: string, ca: string | undefined): RoleProc
     env: { ...NO_TLS, UV_THREADPOOL_SIZE: '16' },
     ca,
     restart: false,
-    logFolder: join(data, 'logs'),
+    logDirectory: join(data, 'logs'),
     say: () => undefined,
     onRefused: () => undefined,
   });

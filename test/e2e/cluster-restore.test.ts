@@ -35,7 +35,7 @@ import { LmdbDisk } from '../../shared/replica/lmdb/disk.ts';
 import { keys } from '../../shared/replica/keys.ts';
 import { firstRevisionAfter } from '../../shared/kv/first-revision.ts';
 import { storeLog } from '../../shared/kv/log.ts';
-import { learnersIn } from '../../services/local/folder.ts';
+import { learnersIn } from '../../services/local/data-directory.ts';
 import { shellText } from '../../shared/ops/text.ts';
 import { built, main, runToEnd } from '../support/cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';

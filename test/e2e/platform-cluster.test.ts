@@ -21,7 +21,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startCluster } from '../../services/local/cluster.ts';
-import { learnersIn } from '../../services/local/folder.ts';
+import { learnersIn } from '../../services/local/data-directory.ts';
 import { readOptions } from '../../services/local/main.ts';
 import type { Cluster, ClusterOptions } from '../../services/local/cluster.ts';
 import { claimPortBase } from '../../services/local/layout.ts';

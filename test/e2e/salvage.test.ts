@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Folder } from '../support/released.ts';
 import type { Io } from '../../services/cli/io.ts';
-import { superviseChild } from '../../services/cli/restore/ended.ts';
+import { superviseChild } from '../../services/cli/restore/supervise-child.ts';
 import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
@@ -259,7 +259,7 @@ test.each([
 ])('a child that aborts with "%s" is explained by "%s"', async (said, why) => {
   const io = { signal: new AbortController().signal } as Io;
   const child = Promise.resolve({ end: 'SIGABRT', said, made: [] } as const);
-  await expect(superviseChild(child, io, { folders: [folder], remedy: '', undo: () => undefined })).rejects.toThrow(
+  await expect(superviseChild(child, io, { directories: [folder], remedy: '', undo: () => undefined })).rejects.toThrow(
     why,
   );
 });

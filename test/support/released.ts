@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { learnersIn } from '../../services/local/folder.ts';
+import { learnersIn } from '../../services/local/data-directory.ts';
 import { ROOT, main, scratch } from './cluster.ts';
 
 export const released = (name: string): string => join(ROOT, 'test/upgrade/released', name);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { beforeAll, expect, test } from '@jest/globals';
 import { startCluster } from '../../services/local/embedded/index.ts';
-import { claimFolder } from '../../services/local/folder.ts';
+import { claimDirectory } from '../../services/local/data-directory.ts';
 import { synodctl } from '../support/cluster.ts';
 import { LISTS, ctl } from '../support/init-directory.ts';
 import { released } from '../support/released.ts';
@@ -71,7 +71,7 @@ test.each([
   mkdirSync(join(folder, name));
   writeFileSync(join(folder, name, 'cluster.json'), JSON.stringify({ format: 1, cluster, acceptors: 3 }));
   writeFileSync(join(folder, name, 'never-ready'), begun);
-  await (await claimFolder(join(folder, name), { acceptors: 3, proposers: 2, learners: 3 }, 7000)).release();
+  await (await claimDirectory(join(folder, name), { acceptors: 3, proposers: 2, learners: 3 }, 7000)).release();
   expect(jsonIn(name, 'init.json')).toEqual({
     cluster,
     ...more,

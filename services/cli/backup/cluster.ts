@@ -41,10 +41,10 @@ export async function restoreAsCluster(
   const way = await wayTo(catalog, question.point, await logOfStore(catalog, question));
   const reached = question.point === 'newest' ? new Map<string, number>() : await reachedRevisions(catalog, io.signal);
   let found = { time: '', logs: {}, revisions: {}, placed: [] as readonly PlacedStore[] };
-  const fill: Fill = async (folder, identity, finish) => {
+  const fill: Fill = async (directory, identity, finish) => {
     const contents = await rebuild(
       catalog,
-      { ...question, ...way, into: { folder, identity } },
+      { ...question, ...way, into: { folder: directory, identity } },
       async ({ store, point, replay }) => {
         const filled = { ...(await prepareContents(store, replay.placements)), reached };
         if (way.upTo !== undefined && way.upTo.revision > 1 && !filled.ends.has(way.upTo.log))
@@ -57,7 +57,7 @@ export async function restoreAsCluster(
       },
     );
     // A replica that was opened to stop at a revision applies no further commands, so reopen it for the final ones.
-    if (way.upTo !== undefined) await finishReopened(folder, identity, finish, contents);
+    if (way.upTo !== undefined) await finishReopened(directory, identity, finish, contents);
   };
   await writeCluster(plan, fill, learner, io).catch((error: unknown) => {
     throw io.signal.aborted ? nothingDone() : error;

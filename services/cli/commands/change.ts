@@ -8,7 +8,7 @@ import { localClusters } from '../../../shared/client/local-clusters.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../shared/ops/configuration/operator.ts';
 import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/ops/configuration/acceptors.ts';
-import { examinePlan } from '../../../shared/ops/configuration/examined.ts';
+import { examinePlan } from '../../../shared/ops/configuration/examine.ts';
 import {
   agreeingText,
   doneLines,

@@ -96,27 +96,27 @@ export function memberDirectories({ into, acceptors }: Plan, learner: number) {
  * files.
  */
 export function requireEmpty(plan: Plan, learner: number): void {
-  const { acceptors, learner: learnerFolder } = memberDirectories(plan, learner);
-  const folders = [...acceptors.values(), learnerFolder];
-  const own = new Set(folders.map((folder) => basename(folder)));
-  const refuse = (folder: string, names: readonly string[]): never => {
+  const { acceptors, learner: learnerDirectory } = memberDirectories(plan, learner);
+  const directories = [...acceptors.values(), learnerDirectory];
+  const own = new Set(directories.map((directory) => basename(directory)));
+  const refuse = (directory: string, names: readonly string[]): never => {
     const what = names.slice(0, 3).join(', ');
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${folder} is not empty (${what}): give a folder that does not exist yet, or is empty, with --into`,
+      `${directory} is not empty (${what}): give a folder that does not exist yet, or is empty, with --into`,
     );
   };
   for (const name of namesIn(plan.into)) requireComplete(join(plan.into, name));
   const others = namesIn(plan.into).filter((name) => !own.has(name));
   if (others.length > 0) refuse(plan.into, others);
-  for (const folder of folders) {
-    const names = namesIn(folder);
-    if (names.length > 0) refuse(folder, names);
+  for (const directory of directories) {
+    const names = namesIn(directory);
+    if (names.length > 0) refuse(directory, names);
   }
 }
 
-function namesIn(folder: string): string[] {
-  if (!existsSync(folder)) return [];
-  if (!statSync(folder).isDirectory()) throw new SynodError('FAILED_PRECONDITION', `${folder} is not a folder`);
-  return readdirSync(folder).filter((name) => !isNoMatter(name) && !LOCK.test(name));
+function namesIn(directory: string): string[] {
+  if (!existsSync(directory)) return [];
+  if (!statSync(directory).isDirectory()) throw new SynodError('FAILED_PRECONDITION', `${directory} is not a folder`);
+  return readdirSync(directory).filter((name) => !isNoMatter(name) && !LOCK.test(name));
 }

@@ -40,8 +40,8 @@ export const RELIST = 'make a new list of the stores: --relist-stores';
  * Returns the entries of a damaged list of stores whose rows are still intact. The caller must hold the directory's
  * lock.
  */
-export async function readSoundEntries(folder: string): Promise<StoreEntry[]> {
-  const disk = keepingOwner(folder, () => new OfflineDisk(folder, false));
+export async function readSoundEntries(directory: string): Promise<StoreEntry[]> {
+  const disk = keepingOwner(directory, () => new OfflineDisk(directory, false));
   try {
     const rows = new Rows(disk);
     const list = new LogNumbers(rows)

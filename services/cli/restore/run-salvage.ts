@@ -18,7 +18,7 @@ import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { superviseChild } from './ended.ts';
+import { superviseChild } from './supervise-child.ts';
 import { Salvage } from './salvage.ts';
 import { disputedIn, lockLearnerDirectory } from './source.ts';
 import { saveRecords } from '../store/snapshot-file.ts';
@@ -54,7 +54,7 @@ export async function salvageStore(folder: string, file: string, options: Salvag
     for (const part of parts) rmSync(part, { force: true });
     return existsSync(file) ? `the writing of ${file}` : undefined;
   };
-  if (io.apart !== undefined) return superviseChild(io.apart(), io, { folders: [folder], remedy: REMEDY, undo });
+  if (io.apart !== undefined) return superviseChild(io.apart(), io, { directories: [folder], remedy: REMEDY, undo });
   const lock = await lockLearnerDirectory(folder);
   const report = await salvage(folder, storeLog(Number(number)), file, io).finally(() => lock.release());
   if (json) io.out(JSON.stringify(report));

@@ -14,7 +14,7 @@ import { UsageError } from '../../../shared/ops/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
 import { START_WITH } from '../../../shared/client/local-ports.ts';
-import { superviseChild } from './ended.ts';
+import { superviseChild } from './supervise-child.ts';
 import { describePlaced } from './stores.ts';
 import { parsePlan, requireEmpty } from './plan.ts';
 import type { Plan, RestoreOptions } from './plan.ts';
@@ -47,7 +47,7 @@ export async function restoreCluster(given: string, options: RestoreOptions, io:
   if (plan !== undefined && folders.some((each) => `${resolve(plan.into)}${sep}`.startsWith(`${resolve(each)}${sep}`)))
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
   if (io.apart !== undefined)
-    return superviseChild(io.apart(), io, { folders, remedy: remedyOf(options), undo: undoCluster });
+    return superviseChild(io.apart(), io, { directories: folders, remedy: remedyOf(options), undo: undoCluster });
   const source = await openSource(folders, options);
   try {
     const { identity } = source.store;

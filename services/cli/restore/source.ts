@@ -53,7 +53,7 @@ export interface Source {
 }
 
 interface Opened {
-  readonly folder: string;
+  readonly directory: string;
   readonly store: Replica;
   readonly disputed: readonly Disputed[];
 }
@@ -67,20 +67,24 @@ export function parseDirectories(given: string): string[] {
  * Locks and opens the directories. Rejects with FAILED_PRECONDITION if a learner is running in one, and with NOT_FOUND
  * or DATA_LOSS if its replica is missing or damaged.
  */
-export async function openSource(folders: readonly string[], options: RestoreOptions): Promise<Source> {
+export async function openSource(directories: readonly string[], options: RestoreOptions): Promise<Source> {
   const { without: given = [], relistStores: relists = false } = options;
   const without = [...given, ...(relists ? [STORES_LOG] : [])];
   const stack = new AsyncDisposableStack();
   try {
     const all: Opened[] = [];
     const sound: StoreEntry[] = [];
-    for (const folder of folders) {
-      stack.adopt(await lockLearnerDirectory(folder), (lock) => lock.release());
-      const disputed = disputedIn(folder);
-      if (relists && !given.includes(STORES_LOG)) sound.push(...(await readSoundEntries(folder)));
+    for (const directory of directories) {
+      stack.adopt(await lockLearnerDirectory(directory), (lock) => lock.release());
+      const disputed = disputedIn(directory);
+      if (relists && !given.includes(STORES_LOG)) sound.push(...(await readSoundEntries(directory)));
       // Each replica numbers its logs differently, so a name such as `#7` applies only to the first directory.
       const leftOut = all.length === 0 ? without : without.filter((log) => !UNNAMED.test(log));
-      all.push({ folder, disputed, store: stack.adopt(await readReplica(folder, leftOut), (each) => each.close()) });
+      all.push({
+        directory,
+        disputed,
+        store: stack.adopt(await readReplica(directory, leftOut), (each) => each.close()),
+      });
     }
     const first = all[0] as Opened;
     const { store } = first;
@@ -154,7 +158,7 @@ function requireOneCluster(first: Opened, all: readonly Opened[]): void {
   const other = all.find(({ store }) => store.identity.cluster !== first.store.identity.cluster);
   if (other !== undefined)
     throw new UsageError(
-      `${first.folder} and ${other.folder} are not of one cluster, or the identity of one is damaged. Nothing was restored`,
+      `${first.directory} and ${other.directory} are not of one cluster, or the identity of one is damaged. Nothing was restored`,
     );
 }
 
@@ -162,24 +166,24 @@ function requireOneCluster(first: Opened, all: readonly Opened[]): void {
  * Validates a learner's data directory and locks it, so that the learner cannot start while the directory is being
  * read.
  */
-export async function lockLearnerDirectory(folder: string): ReturnType<typeof lockToRead> {
-  if (!existsSync(folder) || !statSync(folder).isDirectory())
+export async function lockLearnerDirectory(directory: string): ReturnType<typeof lockToRead> {
+  if (!existsSync(directory) || !statSync(directory).isDirectory())
     throw new UsageError(
-      `${folder} is not a folder: give the data directory of a stopped learner, such as data/learner-1`,
+      `${directory} is not a folder: give the data directory of a stopped learner, such as data/learner-1`,
     );
-  requireComplete(folder);
+  requireComplete(directory);
   // Check before locking, because the lock would create a file in a directory that may not belong to Synod.
-  requireReplicaIn(folder);
-  return lockToRead(folder);
+  requireReplicaIn(directory);
+  return lockToRead(directory);
 }
 
-export function disputedIn(folder: string): Disputed[] {
+export function disputedIn(directory: string): Disputed[] {
   try {
-    return readList(folder, DISPUTED);
+    return readList(directory, DISPUTED);
   } catch (error) {
     throw new SynodError(
       'DATA_LOSS',
-      `${folder}/${DISPUTED.file}, ${DISPUTED.what}, cannot be read: ${messageOf(error)}. Restore from another learner, or move the file away`,
+      `${directory}/${DISPUTED.file}, ${DISPUTED.what}, cannot be read: ${messageOf(error)}. Restore from another learner, or move the file away`,
     );
   }
 }

@@ -71,20 +71,20 @@ type Finish = (store: Replica, filled: Filled) => Promise<void>;
 /**
  * Creates the learner's replica in its empty directory, puts the logs into it, calls `finish`, and closes the replica.
  */
-export type Fill = (folder: string, identity: ReplicaIdentity, finish: Finish) => Promise<void>;
+export type Fill = (directory: string, identity: ReplicaIdentity, finish: Finish) => Promise<void>;
 
 /**
  * Reopens a replica and calls `finish` on it. This is needed if the replica was filled without state machines, or was
  * limited to a revision. Reopening makes each store rebuild its index.
  */
 export async function finishReopened(
-  folder: string,
+  directory: string,
   identity: ReplicaIdentity,
   finish: Finish,
   filled: Filled,
 ): Promise<void> {
   const machineOf = machinesByLog(MACHINES);
-  await fillAndClose(await openReplica({ folder, identity, machineOf }), (store) => finish(store, filled));
+  await fillAndClose(await openReplica({ folder: directory, identity, machineOf }), (store) => finish(store, filled));
 }
 
 /**
@@ -94,28 +94,28 @@ export async function finishReopened(
  */
 export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: Pick<Io, 'making'>): Promise<void> {
   const members = memberDirectories(plan, learner);
-  const folders = [...members.acceptors.values(), members.learner];
+  const directories = [...members.acceptors.values(), members.learner];
   const locks: FolderLock[] = [];
   let hasBegun = false;
   try {
     makeFolder(plan.into);
-    for (const folder of folders) {
-      await openFolder(folder);
-      locks.push(await lockFolder(folder));
+    for (const directory of directories) {
+      await openFolder(directory);
+      locks.push(await lockFolder(directory));
     }
     // Check again under the locks: files may have appeared while the user was answering the confirmation prompt.
     requireEmpty(plan, learner);
     hasBegun = true;
-    await io.making?.(folders);
-    for (const folder of folders) replaceFile(join(folder, INCOMPLETE), '');
+    await io.making?.(directories);
+    for (const directory of directories) replaceFile(join(directory, INCOMPLETE), '');
     await writeAll(plan, fill, learner);
-    for (const folder of folders) {
-      const disk = await openFolder(folder);
+    for (const directory of directories) {
+      const disk = await openFolder(directory);
       await disk.remove(INCOMPLETE);
       await disk.syncFolder().finally(() => disk.close());
     }
   } catch (error) {
-    if (hasBegun) removeCluster(folders);
+    if (hasBegun) removeCluster(directories);
     if (error instanceof SynodError && error.outcome === 'none') throw error;
     // Everything written has been removed, so the outcome is `none`, whatever the original error reported.
     const why = diskErrorText(error, plan.into);
@@ -129,27 +129,29 @@ export async function writeCluster(plan: Plan, fill: Fill, learner: number, io: 
  * Cleans up after the process that wrote these directories has died. If the cluster is complete, keeps it and returns
  * its parent directory; otherwise removes the directories.
  */
-export function undoCluster(folders: readonly string[]): string | undefined {
-  const written = folders.some(isIncomplete) ? undefined : folders.find((each) => existsSync(join(each, 'data.mdb')));
+export function undoCluster(directories: readonly string[]): string | undefined {
+  const written = directories.some(isIncomplete)
+    ? undefined
+    : directories.find((each) => existsSync(join(each, 'data.mdb')));
   if (written !== undefined) return dirname(written);
-  removeCluster(folders);
+  removeCluster(directories);
   return undefined;
 }
 
 async function writeAll(plan: Plan, fill: Fill, learner: number): Promise<void> {
-  const folders = memberDirectories(plan, learner);
+  const directories = memberDirectories(plan, learner);
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
-  await fill(folders.learner, identity, async (store, filled) => {
+  await fill(directories.learner, identity, async (store, filled) => {
     const incarnation = randomBytes(8).toString('hex');
     const ends = endsAfterMarking(endsWithList(endsAfterDropping(endsAfterSkipping(filled.ends)), filled.relisted));
     const placements = filled.placed.map(({ log, group }) => ({ log, groups: [group] }));
     // R5: record the acceptors' disk ids at the learner from the start. Otherwise, if all acceptors were wiped, the
     // learner would accept their empty disks, which could choose different values for its slots.
     store.known.keepRoster(disks);
-    for (const [id, folder] of folders.acceptors) {
+    for (const [id, directory] of directories.acceptors) {
       const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
-      const disk = await openFolder(folder);
+      const disk = await openFolder(directory);
       const holder = { learner, disk: identity.disk };
       store.known.remember(
         id,
@@ -191,8 +193,8 @@ export function isLocal(plan: Plan, learner: number): boolean {
  * source, so that the two can be compared.
  */
 export function fillFromSource(source: Source): Fill {
-  return async (folder, identity, finish) => {
-    await fillAndClose(await openReplica({ folder, identity }), async (store) => {
+  return async (directory, identity, finish) => {
+    await fillAndClose(await openReplica({ folder: directory, identity }), async (store) => {
       for (const [log, end] of source.ends)
         try {
           await copyLog({ store: source.holderOf(log), ends: source.ends }, store, log, end);
@@ -209,7 +211,7 @@ export function fillFromSource(source: Source): Fill {
           );
         }
     });
-    await finishReopened(folder, identity, finish, source);
+    await finishReopened(directory, identity, finish, source);
   };
 }
 
@@ -297,17 +299,18 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
  * Removes the members' directories and the cluster record beside them, on a best-effort basis. A directory that is a
  * mount point or a symbolic link is only emptied.
  */
-function removeCluster(folders: readonly string[]): void {
+function removeCluster(directories: readonly string[]): void {
   const remove = (path: string): void => {
     rmSync(path, { recursive: true, force: true });
   };
-  for (const folder of folders)
+  for (const directory of directories)
     try {
-      for (const name of [RECORD_FILE, `${RECORD_FILE}.tmp`]) remove(join(dirname(folder), name));
-      for (const name of readdirSync(folder)) if (!isNoMatter(name) && name !== INCOMPLETE) remove(join(folder, name));
+      for (const name of [RECORD_FILE, `${RECORD_FILE}.tmp`]) remove(join(dirname(directory), name));
+      for (const name of readdirSync(directory))
+        if (!isNoMatter(name) && name !== INCOMPLETE) remove(join(directory, name));
       // Remove the marker last, so that the directory is still marked as incomplete if this cleanup is interrupted.
-      remove(join(folder, INCOMPLETE));
-      rmdirSync(folder);
+      remove(join(directory, INCOMPLETE));
+      rmdirSync(directory);
     } catch {
       // Do not hide the error that caused the cleanup. The next restore reports whatever is left here.
     }

@@ -60,7 +60,7 @@ export async function saveEtcdSnapshot(
   passwords: Pick<EtcdFileOptions, 'rootPassword' | 'askPassword'>,
   signal: AbortSignal,
 ): Promise<{ readonly bytes: number; readonly facts?: EtcdFacts }> {
-  const folder = dirname(await resolveTarget(path));
+  const directory = dirname(await resolveTarget(path));
   return saveFrom(client, path, signal, async (file, rest) => {
     const { value: first = Buffer.alloc(0) } = await rest.next();
     async function* pieces(): Pieces {
@@ -68,7 +68,7 @@ export async function saveEtcdSnapshot(
       yield* rest;
     }
     if (isBbolt(first)) return { bytes: await writeAll(file, pieces()) };
-    const options = { ...passwords, folder, unixMs: Date.now() };
+    const options = { ...passwords, directory, unixMs: Date.now() };
     return withEtcdFile(flat(decoded(pieces())), options, async (database, facts) => ({
       bytes: await writeSummed(file, database, signal),
       facts,

@@ -21,7 +21,7 @@ import { proposerSettings } from '../../proposer/config.ts';
 import { startProposer } from '../../proposer/grpc/start.ts';
 import type { RunningProposer } from '../../proposer/grpc/start.ts';
 import type { Member as Place } from '../layout.ts';
-import { standbyOf } from '../ready.ts';
+import { detectStandby } from '../ready.ts';
 import type { Launched, Standby } from '../ready.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryDisk as MemoryRows } from './memory-replica.ts';
@@ -100,9 +100,9 @@ export class Member implements Launched {
       const clock = new RunClock();
       try {
         const run = await this.#begin({ ...this.#ports(), clock });
-        this.#run = { ...run, end: (isKill) => run.end(isKill).finally(clock.letGo) };
+        this.#run = { ...run, end: (isKill) => run.end(isKill).finally(clock.unref) };
       } catch (error) {
-        clock.letGo();
+        clock.unref();
         if (!(error instanceof SynodError)) throw error;
         if (error.code === 'DATA_LOSS') this.refusal = error.message;
         throw new SynodError(error.code, `${this.name} cannot start: ${error.message}`, error.outcome, error);
@@ -116,7 +116,7 @@ export class Member implements Launched {
    */
   whyNotReady(): Promise<string | undefined> {
     const failed = (this.#run?.host.failedChecks() ?? []).flatMap(({ name, text }) => (name === 'modules' ? [] : text));
-    this.standby = standbyOf(failed, this.#options.hasRun());
+    this.standby = detectStandby(failed, this.#options.hasRun());
     return Promise.resolve(failed.length === 0 ? undefined : failed.join('; '));
   }
 

@@ -13,16 +13,16 @@ import { KEEP_FOLDERS } from '../../../shared/ops/diagnosis/render.ts';
 import { disposeOnce, Launcher } from '../launcher.ts';
 import type { Plan } from '../launcher.ts';
 import { claimPortBase, layout } from '../layout.ts';
-import type { Launched, Patience } from '../ready.ts';
+import type { Launched, ReadyOptions } from '../ready.ts';
 import { writeLocalRecord } from '../record.ts';
-import { recordOf } from './folder.ts';
+import { provideRecord } from './data-directory.ts';
 import { Member } from './member.ts';
 import type { MemberOptions } from './member.ts';
 import type { ClusterOptions } from './types.ts';
 
 /** How long members may take to become ready, and how often they are polled. Milliseconds. */
 const WAIT_MS = 60_000;
-const LOOK_MS = 10;
+const POLL_MS = 10;
 /** How long a start waits for the other learners once one is ready. Milliseconds. */
 const LAGGARDS_MS = 10_000;
 /**
@@ -32,7 +32,7 @@ const LAGGARDS_MS = 10_000;
 const KEEP_REVISIONS = 10_000;
 
 /** The features that only `synod/testing` turns on: injected faults and a virtual clock. */
-export interface Abilities {
+export interface TestFeatures {
   readonly hasFaults: boolean;
   readonly virtualTime?: MemberOptions['virtualTime'];
 }
@@ -50,7 +50,7 @@ export class Members {
    * Starts the members, and resolves when they are ready. For a cluster that has run before, it may resolve although
    * learners are not ready. After a rejection, nothing is left running.
    */
-  static async start(options: ClusterOptions, abilities: Abilities): Promise<Members> {
+  static async start(options: ClusterOptions, features: TestFeatures): Promise<Members> {
     // Make the path absolute, because the process may change its working directory before a member restarts.
     const data = options.data === undefined ? undefined : resolve(options.data);
     const resources = new AsyncDisposableStack();
@@ -61,7 +61,7 @@ export class Members {
         const lock = await lockFolder(data, (reason) => members?.fail(new SynodError('FAILED_PRECONDITION', reason)));
         resources.defer(() => lock.release());
       }
-      const record = recordOf(data, options);
+      const record = provideRecord(data, options);
       const { base, release } = await claimPortBase(options.portBase);
       resources.defer(release);
       const shape = { ...record.local, quorum: record.quorum, proposers: options.proposers ?? USUAL.proposer };
@@ -69,7 +69,7 @@ export class Members {
         if (data !== undefined) writeLocalRecord(data, next);
       };
       const plan = { record, save, secret: newId(), shape, portBase: base };
-      members = new Members(plan, resources, { ...options, ...abilities, data });
+      members = new Members(plan, resources, { ...options, ...features, data });
       await members.#start();
       return members;
     } catch (error) {
@@ -77,11 +77,11 @@ export class Members {
       const hasRefused = members?.all.some(
         ({ member, refusal }) => member.role === 'acceptor' && refusal !== undefined,
       );
-      throw hasRefused === true ? withWayOut(error, data) : inWords(error, data);
+      throw hasRefused === true ? withEmbeddedAdvice(error, data) : explainFileError(error, data);
     }
   }
 
-  private constructor(plan: Plan, resources: AsyncDisposableStack, options: ClusterOptions & Abilities) {
+  private constructor(plan: Plan, resources: AsyncDisposableStack, options: ClusterOptions & TestFeatures) {
     const { data, keepRevisions = KEEP_REVISIONS, machines, onError = warn } = options;
     const launcher = new Launcher<Member>(plan, resources);
     this.cluster = plan.record.cluster;
@@ -104,7 +104,7 @@ export class Members {
       isInMemory: data === undefined,
       hasRun: () => launcher.hasRun,
       virtualTime: options.virtualTime,
-      onLog: guarded(options.onLog, onError),
+      onLog: guardLogCallback(options.onLog, onError),
       onError: (error: SynodError) => this.fail(error),
     };
     const places = layout(plan.shape, plan.portBase, data ?? 'memory');
@@ -134,7 +134,7 @@ export class Members {
   /** Resolves when all running members are ready, or lack only a state machine module. */
   ready(timeoutMs: number): Promise<void> {
     const running = this.all.filter(({ run }) => run !== undefined);
-    return this.#launcher.wait(running, { ...patienceOf(timeoutMs), check: () => this.requireOpen() });
+    return this.#launcher.wait(running, { ...readyOptions(timeoutMs), check: () => this.requireOpen() });
   }
 
   /** Polls `look` until it returns a value, and resolves with that value. Resolves with undefined after `timeoutMs`. */
@@ -144,7 +144,7 @@ export class Members {
       this.requireOpen();
       const found = look();
       if (found !== undefined || performance.now() >= end) return found;
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
     }
   }
 
@@ -160,8 +160,8 @@ export class Members {
   async #start(): Promise<void> {
     // An existing cluster may start although learners are not ready. One broken log can keep a learner from ever
     // becoming ready, and removing that log requires a running cluster.
-    const withoutLaggards: Patience = {
-      ...patienceOf(WAIT_MS + LAGGARDS_MS),
+    const withoutLaggards: ReadyOptions = {
+      ...readyOptions(WAIT_MS + LAGGARDS_MS),
       laggardsMsMax: LAGGARDS_MS,
       learnersMsMax: WAIT_MS,
       check: (ready) => this.#requireNoneReplaced(ready),
@@ -171,7 +171,7 @@ export class Members {
       },
     };
     await this.#launcher.startMembers();
-    await this.#launcher.becomeReady(this.#launcher.hasRun ? withoutLaggards : patienceOf(WAIT_MS));
+    await this.#launcher.becomeReady(this.#launcher.hasRun ? withoutLaggards : readyOptions(WAIT_MS));
     this.#warnOfLostLogs();
     this.#isStarted = true;
   }
@@ -208,32 +208,33 @@ export class Members {
   }
 }
 
-function patienceOf(readyMsMax: number): Patience {
+function readyOptions(readyMsMax: number): ReadyOptions {
   const onLate = (text: string): never => {
     throw new SynodError('DEADLINE_EXCEEDED', text);
   };
-  return { readyMsMax, onLate, needed: ['acceptor', 'proposer'], lookMs: LOOK_MS };
+  return { readyMsMax, onLate, needed: ['acceptor', 'proposer'], lookMs: POLL_MS };
 }
 
 /**
  * Converts a file system error for a path inside the data directory to a SynodError. Other errors are returned
  * unchanged.
  */
-function inWords(error: unknown, data: string | undefined): unknown {
+function explainFileError(error: unknown, data: string | undefined): unknown {
   const path = error instanceof SynodError ? undefined : (error as NodeJS.ErrnoException | undefined)?.path;
   if (data === undefined || path?.startsWith(data) !== true) return error;
   return folderError(`the cluster cannot use its folder ${data}`, error, data);
 }
 
-const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
+const MOVE_DIRECTORY =
+  "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
 
 /**
  * Adapts the error of an acceptor that refuses to run to an embedded cluster. Its usual advice assumes that the other
  * acceptors keep running, and a user would read "the data directory" as that of the whole cluster.
  */
-function withWayOut(error: unknown, data: string | undefined): unknown {
+function withEmbeddedAdvice(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
-  const cause = error.message.replaceAll(REPLACE_DISK, MOVE_FOLDER).replace(/\.$/, '');
+  const cause = error.message.replaceAll(REPLACE_DISK, MOVE_DIRECTORY).replace(/\.$/, '');
   const way =
     `In an embedded cluster, each acceptor has its own folder in ${data}, and nothing runs now. The next start replaces an acceptor ` +
     'whose folder was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the folders ' +
@@ -245,7 +246,7 @@ function withWayOut(error: unknown, data: string | undefined): unknown {
  * Wraps the user's `onLog` so that it cannot throw into a role, which would treat the exception as a fatal bug. Only
  * its first failure is reported to `onError`.
  */
-function guarded(onLog: ClusterOptions['onLog'], onError: (error: Error) => void): MemberOptions['onLog'] {
+function guardLogCallback(onLog: ClusterOptions['onLog'], onError: (error: Error) => void): MemberOptions['onLog'] {
   if (onLog === undefined) return undefined;
   let hasThrown = false;
   const failed = (error: unknown): void => {

@@ -5,11 +5,11 @@
 export class Renewals {
   readonly #underWay = new Set<Promise<unknown>>();
   /** Set while an advance is running or waiting to run. Resolves when that advance ends. */
-  #held: Promise<unknown> | undefined;
+  #advancing: Promise<unknown> | undefined;
 
   /** Runs a renewal, after waiting for any advance to end. */
   readonly renewing = async <T>(renew: () => Promise<T>): Promise<T> => {
-    while (this.#held !== undefined) await this.#held;
+    while (this.#advancing !== undefined) await this.#advancing;
     const renewal = renew().finally(() => this.#underWay.delete(renewal));
     this.#underWay.add(renewal);
     return renewal;
@@ -21,8 +21,8 @@ export class Renewals {
   without(advance: () => Promise<void>): Promise<void> {
     const done = Promise.allSettled(this.#underWay)
       .then(advance)
-      .finally(() => (this.#held = undefined));
-    this.#held = done.catch(() => undefined);
+      .finally(() => (this.#advancing = undefined));
+    this.#advancing = done.catch(() => undefined);
     return done;
   }
 }

@@ -31,7 +31,7 @@ export class RunClock implements Clock {
    * Call this when the member has ended. Its timers stop keeping the process alive, but still fire, so that pending
    * calls get an answer.
    */
-  readonly letGo = (): void => {
+  readonly unref = (): void => {
     this.#isOver = true;
     for (const timer of this.#timers) timer.unref();
   };

@@ -288,10 +288,10 @@ export function mayLackFirst({ history, present }: View): boolean {
 
 function leftLocally(left: readonly number[], first: readonly number[], { data }: Local): string[] {
   const [staying, further] = [left.filter((id) => first.includes(id)), left.filter((id) => !first.includes(id))];
-  const folders = further.map((id) => join(data ?? '', `acceptor-${id}`)).join(' and ');
+  const directories = further.map((id) => join(data ?? '', `acceptor-${id}`)).join(' and ');
   return [
     further.length > 0 &&
-      `You can delete ${folders}${data === undefined ? ' in the data directory' : ''}. ${START} then stops ${names(further)}.`,
+      `You can delete ${directories}${data === undefined ? ' in the data directory' : ''}. ${START} then stops ${names(further)}.`,
     staying.length > 0 &&
       `${START} keeps ${names(staying)} running as ${staying.length === 1 ? 'a spare' : 'spares'}: it always runs the first acceptors.`,
   ].filter((line) => line !== false);

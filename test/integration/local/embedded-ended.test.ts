@@ -10,7 +10,7 @@ test('its timers keep the process alive until it has ended, and not afterwards',
   const [clock, before] = [new RunClock(), keeping()];
   const cancels = [clock.after(60_000, () => undefined)];
   expect(keeping()).toBe(before + 1);
-  clock.letGo();
+  clock.unref();
   cancels.push(clock.after(60_000, () => undefined));
   expect(keeping()).toBe(before);
   for (const cancel of cancels) cancel();

@@ -25,7 +25,7 @@ import type { Configuration } from '../../../shared/membership/configuration.ts'
 import { differencesOf } from '../../../shared/membership/differences.ts';
 import { laterOf } from '../../../shared/ops/later.ts';
 import type { Member, Said } from '../../../shared/ops/member.ts';
-import { endsLearning } from '../../../shared/ops/configuration/examined.ts';
+import { endsLearning } from '../../../shared/ops/configuration/examine.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';

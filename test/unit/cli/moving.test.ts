@@ -58,7 +58,7 @@ test('a key whose lease has ended does not go to etcd, which would keep it for e
       return { $case: 'key', value: KeyValue.fromPartial({ key, lease, modRevision: 2n }) };
     }),
   ];
-  const options = { folder: tmpdir(), unixMs: 0, rootPassword: undefined, askPassword: () => Promise.resolve('') };
+  const options = { directory: tmpdir(), unixMs: 0, rootPassword: undefined, askPassword: () => Promise.resolve('') };
   const read = await withEtcdFile(Readable.from(records), options, recordsIn);
   expect(read.flatMap(({ $case, value }) => ($case === 'key' ? [value.lease] : []))).toEqual([0n, 1n]);
 });

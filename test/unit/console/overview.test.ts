@@ -9,7 +9,7 @@ import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
-import { cutOffAmong } from '../../../shared/ops/configuration/examined.ts';
+import { cutOffAmong } from '../../../shared/ops/configuration/examine.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { RoleName } from '../../../shared/ops/endpoints.ts';
 import { askPlace } from '../../../shared/ops/gather.ts';

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../services/local/certificates.ts';
-import { claimFolder, learnersIn } from '../../../services/local/folder.ts';
-import type { ClaimedFolder } from '../../../services/local/folder.ts';
+import { claimDirectory, learnersIn } from '../../../services/local/data-directory.ts';
+import type { ClaimedDirectory } from '../../../services/local/data-directory.ts';
 import { openDiskIdentity } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 
@@ -23,8 +23,8 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-async function startAndStop(): Promise<ClaimedFolder> {
-  const claimed = await claimFolder(folder, SHAPE, 7000);
+async function startAndStop(): Promise<ClaimedDirectory> {
+  const claimed = await claimDirectory(folder, SHAPE, 7000);
   await claimed.release();
   return claimed;
 }
@@ -48,14 +48,14 @@ test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an 
 
 test('a folder gets as many learners as at its first start', async () => {
   expect([learnersIn(folder), learnersIn(join(folder, 'new'))]).toEqual([undefined, undefined]);
-  await (await claimFolder(folder, { ...SHAPE, learners: 4 }, 7000)).release();
+  await (await claimDirectory(folder, { ...SHAPE, learners: 4 }, 7000)).release();
   await startAndStop();
   expect(learnersIn(folder)).toBe(4);
 });
 
 test('negative control: a folder that holds a letter is foreign to both', async () => {
   writeFileSync(join(folder, 'letter.txt'), '');
-  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/holds other things \(letter\.txt\)/);
+  await expect(claimDirectory(folder, SHAPE, 7000)).rejects.toThrow(/holds other things \(letter\.txt\)/);
   await expect(openDiskIdentity(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(
     /holds letter\.txt/,
   );
@@ -70,7 +70,7 @@ test('empty mount points are no data of members', async () => {
 test('a folder with members but without init.json is refused with a file that mends it', async () => {
   mkdirSync(join(folder, 'acceptor-1'));
   writeFileSync(join(folder, 'acceptor-1', 'identity.json'), '{}');
-  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(
+  await expect(claimDirectory(folder, SHAPE, 7000)).rejects.toThrow(
     'anew: {"cluster": "ID", "isFinished": true, "local": {"acceptors": N, "learners": M}}',
   );
   const cluster = 'a'.repeat(32);
@@ -104,7 +104,7 @@ test('a cluster whose id somebody has chosen is refused for that, not for its ve
     join(folder, 'init.json'),
     JSON.stringify({ cluster: 'second', local: { acceptors: SHAPE.acceptors } }),
   );
-  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/the cluster "second", but .* --cluster new/);
+  await expect(claimDirectory(folder, SHAPE, 7000)).rejects.toThrow(/the cluster "second", but .* --cluster new/);
 });
 
 test.each([
@@ -126,7 +126,7 @@ test('a note whose pid would name all processes names no owner', async () => {
 });
 
 test('a start whose pid cannot be seen from here keeps its folder and its lock', async () => {
-  const first = await claimFolder(folder, SHAPE, 7000);
+  const first = await claimDirectory(folder, SHAPE, 7000);
   const lock = join(folder, 'supervisor.lock');
   // As it looks from another pid namespace.
   writeFileSync(lock, '1 7000 other\n');
@@ -137,18 +137,18 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
 });
 
 test('of two starts at the same instant one gets the folder, and the other is told who has it', async () => {
-  const tried = await Promise.allSettled([claimFolder(folder, SHAPE, 7000), claimFolder(folder, SHAPE, 7000)]);
+  const tried = await Promise.allSettled([claimDirectory(folder, SHAPE, 7000), claimDirectory(folder, SHAPE, 7000)]);
   for (const each of tried) if (each.status === 'fulfilled') await each.value.release();
   const refusals = tried.flatMap((each) => (each.status === 'rejected' ? String(each.reason) : []));
   expect(refusals).toEqual([expect.stringContaining('This cluster already runs')]);
 });
 
 test('a copy of the folder of a running cluster is not taken for that folder', async () => {
-  const running = await claimFolder(join(folder, 'first'), SHAPE, 7000);
+  const running = await claimDirectory(join(folder, 'first'), SHAPE, 7000);
   mkdirSync(join(folder, 'copy'));
   cpSync(join(folder, 'first', 'supervisor.lock'), join(folder, 'copy', 'supervisor.lock'));
-  await (await claimFolder(join(folder, 'copy'), SHAPE, 17_000)).release();
-  await expect(claimFolder(join(folder, 'first'), SHAPE, 17_000)).rejects.toThrow('already runs');
+  await (await claimDirectory(join(folder, 'copy'), SHAPE, 17_000)).release();
+  await expect(claimDirectory(join(folder, 'first'), SHAPE, 17_000)).rejects.toThrow('already runs');
   await running.release();
 });
 
@@ -156,8 +156,10 @@ test.each([
   [7000, 17_000],
   [17_000, 27_000],
 ])('beside a cluster at port base %i, a second one is advised %i', async (portBase, advised) => {
-  const running = await claimFolder(folder, SHAPE, portBase);
-  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(new RegExp(`already runs.* --port-base ${advised}$`));
+  const running = await claimDirectory(folder, SHAPE, portBase);
+  await expect(claimDirectory(folder, SHAPE, 7000)).rejects.toThrow(
+    new RegExp(`already runs.* --port-base ${advised}$`),
+  );
   await running.release();
 });
 

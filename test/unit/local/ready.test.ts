@@ -1,6 +1,6 @@
 /** Goal: a start that takes long says so in one short line. Method: members that are not ready, on a fake clock. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { decidersOf, goesOn, waitReady } from '../../../services/local/ready.ts';
+import { decidersOf, describeRefusal, waitReady } from '../../../services/local/ready.ts';
 import type { Launched } from '../../../services/local/ready.ts';
 
 const ofThree = (all: readonly Launched[]) => ({ deciders: decidersOf([1, 2, 3], 'majority'), members: all });
@@ -85,5 +85,5 @@ test.each([
     refusal: id === 1 ? 'refused' : undefined,
     standby: id === lost ? { isLost: true } : undefined,
   })) as unknown as Launched[];
-  expect(goesOn(all[0]!, decidersOf(ids, 'majority'), all)).toContain(text);
+  expect(describeRefusal(all[0]!, decidersOf(ids, 'majority'), all)).toContain(text);
 });

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { acceptorsIn, addressLines, checkPortBase, isLeaving } from '../../../services/local/acceptors.ts';
-import { isGone } from '../../../services/local/folder.ts';
+import { findAcceptors, addressLines, checkPortBase, isRemoved } from '../../../services/local/acceptors.ts';
+import { isGone } from '../../../services/local/data-directory.ts';
 import { memberOf } from '../../../services/local/layout.ts';
 import { decidersOf, suffices } from '../../../services/local/ready.ts';
 import { RoleProcess } from '../../../services/local/role-process.ts';
@@ -46,7 +46,7 @@ test('authorities that cannot be read are the reason why a role is not known to 
     env: {},
     ca: join(folder, 'ca.crt'),
     restart: false,
-    logFolder: folder,
+    logDirectory: folder,
     say: () => undefined,
     onRefused: () => undefined,
   });
@@ -61,8 +61,8 @@ test('authorities that cannot be read are the reason why a role is not known to 
 
 test('a role that got no log is not quoted from the file of that name', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
-  const logFolder = join(folder, 'logs');
-  writeFileSync(logFolder, '');
+  const logDirectory = join(folder, 'logs');
+  writeFileSync(logDirectory, '');
   const refused = new Promise<RoleProcess>((onRefused) => {
     new RoleProcess({
       member: memberOf('acceptor', 1, 7000, folder),
@@ -71,14 +71,14 @@ test('a role that got no log is not quoted from the file of that name', async ()
       env: {},
       ca: undefined,
       restart: false,
-      logFolder,
+      logDirectory,
       say: () => undefined,
       onRefused,
     }).start();
   });
-  rmSync(logFolder);
-  mkdirSync(logFolder);
-  writeFileSync(join(logFolder, 'acceptor-1.log'), 'an earlier reason\n');
+  rmSync(logDirectory);
+  mkdirSync(logDirectory);
+  writeFileSync(join(logDirectory, 'acceptor-1.log'), 'an earlier reason\n');
   const { refusal } = await refused;
   rmSync(folder, { recursive: true });
   expect(refusal).toContain('it could not say why');
@@ -96,7 +96,7 @@ test('a role that is about to be stopped is not started again, unless that chang
       env: {},
       ca: undefined,
       restart: true,
-      logFolder: folder,
+      logDirectory: folder,
       say: (line) => {
         events.push(line);
         if (line.includes('now has pid')) resolve(role.stop());
@@ -115,7 +115,9 @@ test('a role that is about to be stopped is not started again, unless that chang
 });
 
 test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
-  await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'), 3, 7000)).rejects.toMatchObject({ code: 'ENOENT' });
+  await expect(findAcceptors(join(tmpdir(), 'synod-no-such-folder'), 3, 7000)).rejects.toMatchObject({
+    code: 'ENOENT',
+  });
 });
 
 describe('the acceptors of a changed cluster', () => {
@@ -147,19 +149,19 @@ describe('the acceptors of a changed cluster', () => {
     ['another', [4], 'b'.repeat(32)],
   ])('a folder of %s cluster makes %j run', async (_, ids, cluster) => {
     await store(4, cluster, { 3: 7103, 4: 7104, 5: 7105 });
-    const found = await acceptorsIn(data, 3, 7000);
+    const found = await findAcceptors(data, 3, 7000);
     expect([found.ids, found.later !== undefined]).toEqual([ids, cluster === OURS]);
   });
 
   test('only a further one that is no member and has no folder is leaving', () => {
     mkdirSync(join(data, 'acceptor-5'));
-    const leaving = [3, 4, 5, 6].filter((id) => isLeaving(memberOf('acceptor', id, 7000, data), 3, [1, 2, 4]));
+    const leaving = [3, 4, 5, 6].filter((id) => isRemoved(memberOf('acceptor', id, 7000, data), 3, [1, 2, 4]));
     expect(leaving).toEqual([6]);
   });
 
   test.each([7555, 7124])('a member at port %i without a folder here is left alone', async (port) => {
     await store(1, OURS, { 1: 7101, 2: 7102, 4: port });
-    const found = await acceptorsIn(data, 3, 7000);
+    const found = await findAcceptors(data, 3, 7000);
     expect(found).toMatchObject({ ids: [1, 2], elsewhere: [4] });
     checkPortBase(found, 3, 7000, data);
     expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining(`:${port}, and is not run here`)]);
@@ -169,11 +171,11 @@ describe('the acceptors of a changed cluster', () => {
     const ports = { 1: 7101, 2: 7102, 3: 17103 };
     await store(1, OURS, ports, 3);
     mkdirSync(join(data, 'acceptor-3'));
-    const found = await acceptorsIn(data, 3, 7000);
+    const found = await findAcceptors(data, 3, 7000);
     checkPortBase(found, 3, 7000, data);
     expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining('127.0.0.1:7103 is a standby')]);
     await store(3, OURS, ports, 3);
-    const moved = await acceptorsIn(data, 3, 7000);
+    const moved = await findAcceptors(data, 3, 7000);
     expect(() => checkPortBase(moved, 3, 7000, data)).toThrow('--port-base 17000');
   });
 
@@ -187,16 +189,16 @@ describe('the acceptors of a changed cluster', () => {
   test('a folder without its identity, as during a copy, names no members', async () => {
     await store(4, OURS, { 3: 7103, 4: 7104, 5: 7105 });
     for (const name of ['identity.json', 'identity.copy.json']) rmSync(join(data, 'acceptor-4', name));
-    expect((await acceptorsIn(data, 3, 7000)).ids).toEqual([4]);
+    expect((await findAcceptors(data, 3, 7000)).ids).toEqual([4]);
   });
 
   test('a member with a folder here names the port base that it needs (negative control)', async () => {
     await store(4, OURS, { 1: 7101, 2: 7102, 4: 7124 });
-    const found = await acceptorsIn(data, 3, 7000);
+    const found = await findAcceptors(data, 3, 7000);
     expect(() => checkPortBase(found, 3, 7000, data)).toThrow('--port-base 7020');
     // No port base that would be refused is advised.
     await store(4, OURS, { 1: 7101, 2: 7102, 4: 7555 });
-    checkPortBase(await acceptorsIn(data, 3, 7000), 3, 7000, data);
+    checkPortBase(await findAcceptors(data, 3, 7000), 3, 7000, data);
   });
 });
 

@@ -31,7 +31,7 @@ const LENGTH_BYTES = 4;
 
 /** Sorts pairs by key. Add all pairs first, then iterate as often as needed. The sort is stable. */
 export class Sorter implements Iterable<Pair> {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #limits: SorterLimits;
   #pairs: Pair[] = [];
   #bytes = 0;
@@ -40,8 +40,8 @@ export class Sorter implements Iterable<Pair> {
   #fileBytes = 0;
 
   /** A scratch file is created in the given directory if the pairs do not fit in memory. */
-  constructor(folder: string, limits = LIMITS) {
-    this.#folder = folder;
+  constructor(directory: string, limits = LIMITS) {
+    this.#directory = directory;
     this.#limits = limits;
   }
 
@@ -68,7 +68,7 @@ export class Sorter implements Iterable<Pair> {
 
   #spill(pairs: Iterable<Pair>): Iterable<Pair> {
     try {
-      const file = (this.#file ??= scratchFile(this.#folder));
+      const file = (this.#file ??= scratchFile(this.#directory));
       const from = this.#fileBytes;
       for (const block of blocksOf(pairs)) {
         appendFileSync(file, block);
@@ -77,15 +77,15 @@ export class Sorter implements Iterable<Pair> {
       const to = this.#fileBytes;
       return { [Symbol.iterator]: () => pairsIn(file, from, to) };
     } catch (error) {
-      const message = `the keys cannot be sorted in a scratch file in ${this.#folder}: ${messageOf(error)}`;
+      const message = `the keys cannot be sorted in a scratch file in ${this.#directory}: ${messageOf(error)}`;
       throw new SynodError('FAILED_PRECONDITION', message);
     }
   }
 }
 
 /** Opens a file and unlinks it immediately, so that it disappears when this process ends, even by a crash. */
-function scratchFile(folder: string): number {
-  const path = join(folder, `synod-sort-${randomBytes(8).toString('hex')}`);
+function scratchFile(directory: string): number {
+  const path = join(directory, `synod-sort-${randomBytes(8).toString('hex')}`);
   const file = openSync(path, 'ax+', 0o600);
   unlinkSync(path);
   return file;

@@ -21,7 +21,7 @@ import type { Pair } from './sorter.ts';
 
 export interface EtcdFileOptions extends Pick<CopyOptions, 'rootPassword' | 'askPassword'> {
   /** The directory for scratch files, which need about as much space as the store's contents. */
-  readonly folder: string;
+  readonly directory: string;
   readonly unixMs: number;
 }
 
@@ -68,7 +68,7 @@ class State {
   #keys = 0;
 
   constructor(options: EtcdFileOptions) {
-    const sorter = (): Sorter => new Sorter(options.folder);
+    const sorter = (): Sorter => new Sorter(options.directory);
     this.#options = options;
     this.#sorters = { keys: sorter(), leases: sorter(), roles: sorter(), users: sorter() };
   }

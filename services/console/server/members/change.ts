@@ -7,7 +7,7 @@ import type { Configuration } from '../../../../shared/membership/configuration.
 import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
 import type { Difference } from '../../../../shared/membership/differences.ts';
 import type { Acceptors, Plan, Wish } from '../../../../shared/ops/configuration/acceptors.ts';
-import { examinePlan } from '../../../../shared/ops/configuration/examined.ts';
+import { examinePlan } from '../../../../shared/ops/configuration/examine.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/ops/configuration/operator.ts';
 import {
   cutOffThen,

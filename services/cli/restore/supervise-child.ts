@@ -13,7 +13,7 @@ const ENDED_BY_LMDB: ReadonlySet<string> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBU
 
 interface Work {
   /** The learners' data directories that the child reads. */
-  readonly folders: readonly string[];
+  readonly directories: readonly string[];
   /** The advice to print if a page is damaged. */
   readonly remedy: string;
   /**
@@ -37,8 +37,8 @@ export async function superviseChild(child: Promise<Ended>, io: Io, work: Work):
     }
     const complete = made.length === 0 ? undefined : work.undo(made);
     // Acquiring and releasing the lock removes the stale lock that the dead child left.
-    for (const folder of work.folders)
-      await lockLearnerDirectory(folder).then(
+    for (const directory of work.directories)
+      await lockLearnerDirectory(directory).then(
         (lock) => lock.release(),
         () => undefined,
       );
@@ -51,29 +51,29 @@ export async function superviseChild(child: Promise<Ended>, io: Io, work: Work):
   }
 }
 
-function explainSignal(signal: string, said: string, { folders, remedy }: Work): SynodError {
-  const folder = folders.join(' or ');
+function explainSignal(signal: string, said: string, { directories, remedy }: Work): SynodError {
+  const directory = directories.join(' or ');
   // Node (out of heap) and LMDB (damaged page) both abort with SIGABRT, so only stderr tells them apart. The child has
   // the same heap limit as this process.
   if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {
     const mib = Math.round(heapLimit() / 2 ** 20);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `the heap of ${mib} MiB is too small for ${folder}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${4 * mib}; then try again`,
+      `the heap of ${mib} MiB is too small for ${directory}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${4 * mib}; then try again`,
     );
   }
   if (blamesMemory(said))
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `the process that read ${folder} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
+      `the process that read ${directory} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
     );
   if (ENDED_BY_LMDB.has(signal))
     return new SynodError(
       'DATA_LOSS',
-      `the learner's replica in ${folder} most likely has a damaged page: the process that read it ended with ${signal}. ${remedy}`,
+      `the learner's replica in ${directory} most likely has a damaged page: the process that read it ended with ${signal}. ${remedy}`,
     );
   return new SynodError(
     'UNAVAILABLE',
-    `the process that read ${folder} was killed (${signal}). Unless you ended it, check the memory; then try again`,
+    `the process that read ${directory} was killed (${signal}). Unless you ended it, check the memory; then try again`,
   );
 }

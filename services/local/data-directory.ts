@@ -39,7 +39,7 @@ import type { LocalRecord } from './record.ts';
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
 
-export interface ClaimedFolder extends Pick<Plan, 'record' | 'save' | 'secret'> {
+export interface ClaimedDirectory extends Pick<Plan, 'record' | 'save' | 'secret'> {
   readonly logs: string;
   /** Unlocks the directory, so that another supervisor can use it. */
   readonly release: () => Promise<void>;
@@ -50,10 +50,10 @@ export interface ClaimedFolder extends Pick<Plan, 'record' | 'save' | 'secret'> 
  * FAILED_PRECONDITION, without writing anything, if it contains unrelated files or a cluster with other acceptors or
  * quorums, or if another supervisor uses it.
  */
-export async function claimFolder(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
+export async function claimDirectory(directory: string, shape: Shape, portBase: number): Promise<ClaimedDirectory> {
   for (let claims = 1; ; claims++) {
     try {
-      return await claimOnce(folder, shape, portBase);
+      return await claimOnce(directory, shape, portBase);
     } catch (error) {
       if (!(error instanceof HeldError) || claims === CLAIMS_MAX) throw error;
     }
@@ -61,34 +61,43 @@ export async function claimFolder(folder: string, shape: Shape, portBase: number
   }
 }
 
-async function claimOnce(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
+async function claimOnce(directory: string, shape: Shape, portBase: number): Promise<ClaimedDirectory> {
   const { acceptors, learners } = shape;
   const quorum = settingOf(shape);
   try {
-    const record = readCluster(folder, shape, quorum) ?? { cluster: newId(), quorum, local: { acceptors, learners } };
-    return await takeFolder(folder, record, portBase);
+    const record = readCluster(directory, shape, quorum) ?? {
+      cluster: newId(),
+      quorum,
+      local: { acceptors, learners },
+    };
+    return await lockAndPrepare(directory, record, portBase);
   } catch (error) {
     if (error instanceof SynodError) throw error;
-    const why = diskErrorText(error, existsSync(folder) ? folder : dirname(resolve(folder)));
-    throw new SynodError('FAILED_PRECONDITION', `The folder ${folder} (--data) cannot be used: ${why}`, 'none', error);
+    const why = diskErrorText(error, existsSync(directory) ? directory : dirname(resolve(directory)));
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `The folder ${directory} (--data) cannot be used: ${why}`,
+      'none',
+      error,
+    );
   }
 }
 
-async function takeFolder(folder: string, planned: LocalRecord, portBase: number): Promise<ClaimedFolder> {
-  makeFolder(folder);
+async function lockAndPrepare(directory: string, planned: LocalRecord, portBase: number): Promise<ClaimedDirectory> {
+  makeFolder(directory);
   // Check this before locking, because its error is more helpful than the lock's: it names the pid of the running
   // supervisor.
-  await refuseRunning(folder);
-  const lock = await lockFolder(folder);
+  await refuseRunning(directory);
+  const lock = await lockFolder(directory);
   try {
     // Read the record again under the lock: another start may have created the cluster meanwhile.
-    const record = readLocalRecord(folder) ?? planned;
-    establishRecord(folder, record);
-    const secret = secretOf(folder);
-    replaceFile(noteIn(folder), `${process.pid} ${portBase} ${pidSpace()}\n`);
+    const record = readLocalRecord(directory) ?? planned;
+    establishRecord(directory, record);
+    const secret = provideSecret(directory);
+    replaceFile(pidFileIn(directory), `${process.pid} ${portBase} ${pidSpace()}\n`);
     const release = async (): Promise<void> => {
       try {
-        removeFile(noteIn(folder));
+        removeFile(pidFileIn(directory));
       } finally {
         await lock.release();
       }
@@ -96,9 +105,9 @@ async function takeFolder(folder: string, planned: LocalRecord, portBase: number
     return {
       record,
       secret,
-      save: (next) => writeLocalRecord(folder, next),
+      save: (next) => writeLocalRecord(directory, next),
       // This directory is created when the first log file is opened. The roles also run if that fails.
-      logs: join(folder, 'logs'),
+      logs: join(directory, 'logs'),
       release,
     };
   } catch (error) {
@@ -111,10 +120,10 @@ async function takeFolder(folder: string, planned: LocalRecord, portBase: number
  * Returns the cluster's shared secret, and generates a new one if the file is missing or damaged. Replacing it is safe,
  * because all members are about to be started with the new one.
  */
-function secretOf(folder: string): string {
-  const file = join(folder, 'secret');
-  const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
-  if (isSecret(kept)) return kept;
+function provideSecret(directory: string): string {
+  const file = join(directory, 'secret');
+  const stored = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
+  if (isSecret(stored)) return stored;
   const secret = randomBytes(32).toString('hex');
   replaceFile(file, `${secret}\n`);
   return secret;
@@ -124,13 +133,13 @@ function secretOf(folder: string): string {
  * Rejects with FAILED_PRECONDITION and advice if a supervisor holds the directory's lock and has recorded its pid in
  * supervisor.lock.
  */
-export async function refuseRunning(folder: string): Promise<void> {
+export async function refuseRunning(directory: string): Promise<void> {
   // Ignore other errors here; they are reported when the directory is locked.
-  const isHeld = await requireUnlocked(folder).then(
+  const isHeld = await requireUnlocked(directory).then(
     () => false,
     (error: unknown) => error instanceof HeldError,
   );
-  const note = isHeld ? await readFile(noteIn(folder), 'utf8').catch(() => '') : '';
+  const note = isHeld ? await readFile(pidFileIn(directory), 'utf8').catch(() => '') : '';
   const [, pid, base, space] = /^([1-9]\d*) (\d+) (.*)\n$/.exec(note) ?? [];
   // A pid from another pid namespace, such as another container, means nothing here. Leave the error to the lock in
   // that case.
@@ -140,15 +149,15 @@ export async function refuseRunning(folder: string): Promise<void> {
   const otherBase = otherPortBase(portBase);
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `This cluster already runs (process ${pid}, folder ${folder}): look at it with synodctl status${flag}, or stop it with kill ${pid}. ` +
+    `This cluster already runs (process ${pid}, folder ${directory}): look at it with synodctl status${flag}, or stop it with kill ${pid}. ` +
       `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
   );
 }
 
 /** Whether the data directory has been deleted, replaced (its inode differs) or emptied. */
-export function isGone(folder: string, inode: string | undefined): boolean {
+export function isGone(directory: string, inode: string | undefined): boolean {
   try {
-    return inodeOf(folder) !== inode || !isThere(join(folder, RECORD_FILE));
+    return inodeOf(directory) !== inode || !isThere(join(directory, RECORD_FILE));
   } catch {
     // For any other error, let the role start: it reports the problem with its data directory itself.
     return false;
@@ -156,9 +165,9 @@ export function isGone(folder: string, inode: string | undefined): boolean {
 }
 
 /** Returns the cluster record, or undefined if it is missing or unreadable. `claimDirectory` reports such errors. */
-export function keptIn(folder: string): LocalRecord | undefined {
+export function tryReadRecord(directory: string): LocalRecord | undefined {
   try {
-    return readLocalRecord(folder);
+    return readLocalRecord(directory);
   } catch {
     return undefined;
   }
@@ -168,16 +177,16 @@ export function keptIn(folder: string): LocalRecord | undefined {
  * Returns the number of learners that the cluster in this directory was created with, or undefined if there is no
  * cluster yet.
  */
-export function learnersIn(folder: string): number | undefined {
-  return keptIn(folder)?.local.learners;
+export function learnersIn(directory: string): number | undefined {
+  return tryReadRecord(directory)?.local.learners;
 }
 
 function pidSpace(): string {
   return inodeOf('/proc/self/ns/pid') ?? '';
 }
 
-function noteIn(folder: string): string {
-  return join(folder, 'supervisor.lock');
+function pidFileIn(directory: string): string {
+  return join(directory, 'supervisor.lock');
 }
 
 /**
@@ -190,13 +199,13 @@ const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|init\.json\.tmp|pro
  * Returns the record of the cluster in the directory, or undefined if there is none yet. Throws FAILED_PRECONDITION if
  * the directory has unrelated files, or if its cluster does not match the flags.
  */
-function readCluster(folder: string, shape: Shape, quorum: string): LocalRecord | undefined {
+function readCluster(directory: string, shape: Shape, quorum: string): LocalRecord | undefined {
   const refuse = (why: string): never => {
-    throw new SynodError('FAILED_PRECONDITION', `The folder ${folder} ${why}`);
+    throw new SynodError('FAILED_PRECONDITION', `The folder ${directory} ${why}`);
   };
-  const names = listFolder(folder, refuse).filter((name) => !isNoMatter(name) && !OLD_FILES.includes(name));
-  const kept = readLocalRecord(folder);
-  if (kept === undefined) {
+  const names = listDirectory(directory, refuse).filter((name) => !isNoMatter(name) && !OLD_FILES.includes(name));
+  const stored = readLocalRecord(directory);
+  if (stored === undefined) {
     const others = names.filter((name) => !OWN.test(name) && !MEMBER_DIRECTORY.test(name));
     if (others.length > 0)
       refuse(
@@ -204,27 +213,27 @@ function readCluster(folder: string, shape: Shape, quorum: string): LocalRecord 
       );
     return undefined;
   }
-  if (!/^[0-9a-f]{32}$/.test(kept.cluster))
+  if (!/^[0-9a-f]{32}$/.test(stored.cluster))
     refuse(
-      `is that of the cluster ${JSON.stringify(kept.cluster)}, but a local cluster has a generated id of 32 hexadecimal digits. ` +
+      `is that of the cluster ${JSON.stringify(stored.cluster)}, but a local cluster has a generated id of 32 hexadecimal digits. ` +
         "Start its members one by one (docs/run/deploy.md), or restore a learner's folder with synodctl cluster restore --cluster new.",
     );
-  if (kept.local.acceptors !== shape.acceptors)
+  if (stored.local.acceptors !== shape.acceptors)
     refuse(
-      `is that of a cluster with ${kept.local.acceptors} acceptors, not ${shape.acceptors}; ` +
-        `start it with --acceptors ${kept.local.acceptors} or choose another with --data. These are the first acceptors: synodctl acceptor adds and removes others while it runs.`,
+      `is that of a cluster with ${stored.local.acceptors} acceptors, not ${shape.acceptors}; ` +
+        `start it with --acceptors ${stored.local.acceptors} or choose another with --data. These are the first acceptors: synodctl acceptor adds and removes others while it runs.`,
     );
-  if (kept.quorum !== quorum)
+  if (stored.quorum !== quorum)
     refuse(
-      `is that of a cluster with the quorum system ${kept.quorum}, not ${quorum}: two systems in one cluster could choose two values. ` +
-        `Start it with --quorum ${shellText(kept.quorum)} or choose another with --data. That is the first system: synodctl quorum set changes it while the cluster runs.`,
+      `is that of a cluster with the quorum system ${stored.quorum}, not ${quorum}: two systems in one cluster could choose two values. ` +
+        `Start it with --quorum ${shellText(stored.quorum)} or choose another with --data. That is the first system: synodctl quorum set changes it while the cluster runs.`,
     );
-  return kept;
+  return stored;
 }
 
-function listFolder(folder: string, refuse: (why: string) => never): string[] {
+function listDirectory(directory: string, refuse: (why: string) => never): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
     return refuse(`(--data) cannot be read: ${messageOf(error)}`);
