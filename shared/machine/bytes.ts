@@ -10,7 +10,7 @@ function requireVarint(n: number): void {
     throw new RangeError(`${n} has no varint: only whole numbers from 0 to 2^53 − 1 have one`);
 }
 
-/** Bytes of the varint of a whole number from 0 to 2^53 − 1. */
+/** Returns the encoded size in bytes of a varint. `n` is a whole number from 0 to 2^53 − 1. */
 export function varintSize(n: number): number {
   requireVarint(n);
   let size = 1;
@@ -18,7 +18,9 @@ export function varintSize(n: number): number {
   return size;
 }
 
-/** Writes the varint of `n` at `at`; returns the position after it. Throws RangeError for a number that has none. */
+/**
+ * Writes `n` as a varint at position `at`, and returns the position after it. Throws RangeError if `n` is out of range.
+ */
 export function putVarint(bytes: Uint8Array, at: number, n: number): number {
   requireVarint(n);
   let rest = n;
@@ -34,7 +36,9 @@ export function putVarint(bytes: Uint8Array, at: number, n: number): number {
   return at;
 }
 
-/** A byte string that grows as it is written, and that does not stay in memory for long. */
+/**
+ * A buffer that grows as it is written. Use it only for short-lived data, because its memory comes from `briefBytes`.
+ */
 export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
@@ -60,14 +64,14 @@ export class ByteWriter {
     return this;
   }
 
-  /** The bytes of lower-case hex digits; their number is even. */
+  /** Writes the bytes that an even number of lower-case hex digits encode. */
   hex(digits: string): this {
     this.#room(digits.length / 2);
     this.#length = putHex(this.#bytes, this.#length, digits);
     return this;
   }
 
-  /** The bytes written so far, as a view. The next write may move them. */
+  /** Returns a view of the bytes written so far. A later write may move the data to a larger buffer. */
   done(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
@@ -81,7 +85,9 @@ export class ByteWriter {
   }
 }
 
-/** Reads a byte string from its beginning. Every error is an INVALID_ARGUMENT that begins with `what`. */
+/**
+ * Reads bytes sequentially. Every error is an INVALID_ARGUMENT whose message begins with `what`, such as "an entry".
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #what: string;
@@ -117,7 +123,7 @@ export class ByteReader {
     throw this.fault('holds a number of more than 10 bytes');
   }
 
-  /** Passes over the next `length` bytes; returns where they begin. */
+  /** Skips the next `length` bytes, and returns the position where they begin. */
   skip(length: number): number {
     const at = this.#at;
     if (at + length > this.#bytes.length) throw this.fault(`ends inside a field of ${length} bytes at byte ${at}`);
@@ -156,7 +162,10 @@ export function skipField(reader: ByteReader, tag: number, depth = 0): void {
   } else throw reader.fault(`holds a field of wire type ${wireType} before byte ${reader.at}`);
 }
 
-/** Writes the bytes of lower-case hex digits; returns the position after them. Throws INVALID_ARGUMENT for any other text. */
+/**
+ * Decodes lower-case hex digits into `bytes`, and returns the position after them. Throws INVALID_ARGUMENT for other
+ * text.
+ */
 export function putHex(bytes: Uint8Array, at: number, digits: string): number {
   for (let i = 0; i < digits.length; i += 2) {
     const high = nibble(digits.charCodeAt(i));
@@ -168,9 +177,10 @@ export function putHex(bytes: Uint8Array, at: number, digits: string): number {
   return at;
 }
 
-/** Lower-case hex digits, two per byte. */
+/** Formats bytes as lower-case hex digits, two per byte. */
 export function toHex(bytes: Uint8Array): string {
-  // Built as one flat string from char codes: a session table hashes it, and a concatenated string would have to be flattened first.
+  // Build one flat string from char codes. The result is a Map key in the session table, and V8 would have to flatten a
+  // concatenated string before hashing it.
   const codes = new Array<number>(bytes.length * 2);
   for (let i = 0; i < bytes.length; i++) {
     const byte = bytes[i] ?? 0;

@@ -15,10 +15,13 @@ export interface ClusterFacts {
   readonly restoredAs?: string;
 }
 
-/** This key sorts before the names of all stores. */
+/** The key of the row that holds the facts. It sorts before the names of all stores. */
 const KEY = encodeText('!facts');
 
-/** Returns undefined if the command is about a store. Throws INVALID_ARGUMENT for a value that a fact cannot have. */
+/**
+ * Returns undefined if the command concerns a store instead of a fact. Throws INVALID_ARGUMENT for an invalid "backup"
+ * value.
+ */
 export function parseFacts(command: Uint8Array): ClusterFacts | undefined {
   const { backup, restoredAs } = parseObject(command);
   if (typeof restoredAs === 'string') return { restoredAs };
@@ -32,7 +35,7 @@ export function readFacts(rows: ReadableRows): ClusterFacts {
   return row === undefined ? {} : (decodeJson(row) as ClusterFacts);
 }
 
-/** Returns all facts as they are after the change. */
+/** Merges `change` into the stored facts, and returns the result. */
 export function updateFacts(rows: WritableRows, change: ClusterFacts): ClusterFacts {
   const facts = { ...readFacts(rows), ...change };
   rows.set(KEY, encodeJson(facts));

@@ -1,14 +1,14 @@
 /**
- * Named counters: a small state machine that people can use (`synodctl counter`) and read as an example. Commands, questions and results
- * are JSON, so `synodctl log` shows them as they are.
+ * Named counters: a small state machine that people can use (`synodctl counter`) and read as an example. Commands,
+ * queries and results are JSON, so `synodctl log` shows them as they are.
  *
  *   {"add":"tickets","by":-1,"atLeast":0}     adds, unless the result would be below `atLeast`
  *   {"set":"mode","to":2,"from":1}            sets, but only if the counter has the value `from`
- *   {"clear":"temp."}                         removes all counters whose names start so
+ *   {"clear":"temp."}                         removes all counters whose names have this prefix
  *
- * A result is {"done":true,"value":7}: the value afterwards, or for `clear` the number of counters removed. With `done` false nothing changed,
- * and `value` is the present one. A counter that was never set has the value 0. One `clear` removes up to 20,000 counters, and says
- * "more":true if some are left.
+ * A result is {"done":true,"value":7}: the new value, or for `clear` the number of counters removed. If `done` is
+ * false, nothing changed and `value` is the current value. A counter that was never set has the value 0. One `clear`
+ * removes at most 20,000 counters, and returns "more":true if some are left.
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
@@ -31,7 +31,7 @@ export type CounterCommand =
   | { readonly set: string; readonly to: number; readonly from?: number }
   | { readonly clear: string; readonly most?: number };
 
-/** `list`: up to `limit` counters whose names start so, after the name `after`. */
+/** A read-only query. `list` returns at most `limit` counters whose names have that prefix and sort after `after`. */
 export type CounterQuestion =
   { readonly get: string } | { readonly list: string; readonly after?: string; readonly limit?: number };
 
@@ -48,10 +48,13 @@ export interface CounterList {
 
 const NAME_BYTES_MAX = 256;
 const LIST_MAX = 1_000;
-/** All changes of a command are in memory until its end, at every learner, and again at each start if that was too much. */
+/**
+ * Maximum number of counters that one `clear` removes. Every learner holds all changes of a command in memory until the
+ * command ends, so one that is too large would exhaust the memory again after each restart.
+ */
 const CLEARED_MAX = 20_000;
 
-/** `pause`: after so many counters `clear` lets other logs go on. */
+/** Creates the state machine. `clear` yields after every `pause` counters, so that other logs are not blocked. */
 export const counters = (pause = 100): StateMachine => ({
   version: 2,
 
@@ -84,11 +87,11 @@ export const counters = (pause = 100): StateMachine => ({
   },
 });
 
-/** The value after the command; undefined if its condition does not hold. */
+/** Returns the counter's new value, or undefined if the command's condition does not hold. */
 function nextValue(command: Exclude<CounterCommand, { clear: string }>, value: number): number | undefined {
   if ('set' in command) return command.from === undefined || command.from === value ? command.to : undefined;
   const next = value + command.by;
-  // Sums beyond the exact numbers of JSON would depend on the order of additions.
+  // Refuse results beyond the safe integers: they would be rounded, and so depend on the order of the additions.
   return next < (command.atLeast ?? -Infinity) || !Number.isSafeInteger(next) ? undefined : next;
 }
 
@@ -113,7 +116,7 @@ function list(rows: ReadableRows, prefix: string, after: string | undefined, lim
   };
 }
 
-/** The command, with exactly the fields that it may have. Throws INVALID_ARGUMENT. */
+/** Parses a command and drops any fields that its kind does not have. Throws INVALID_ARGUMENT. */
 function readCommand(bytes: Uint8Array): CounterCommand {
   const { add, by, atLeast, set, to, from, clear: prefix, most } = parseObject(bytes);
   if (typeof add === 'string') {
@@ -133,7 +136,10 @@ function readCommand(bytes: Uint8Array): CounterCommand {
   throw refusal(bytes, 'a command has a field "add", "set" or "clear"');
 }
 
-/** Limits for new commands alone: a log may hold some from before these limits, and `apply` must still take them. Throws INVALID_ARGUMENT. */
+/**
+ * Validates the name in a new command, and throws INVALID_ARGUMENT. `apply` must not use these checks, because a log
+ * may hold older commands that fail them.
+ */
 function requireNames(command: CounterCommand): CounterCommand {
   const name = 'clear' in command ? command.clear : 'add' in command ? command.add : command.set;
   requireSound(name);

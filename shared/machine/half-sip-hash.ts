@@ -6,8 +6,9 @@
 const [K0, K1] = [0x03020100, 0x07060504];
 
 /**
- * Hashes the four bytes of `head`, then `middle` from position `from` on, with zeros up to a multiple of four bytes, then `tail`. Writes the result into `out`.
- * All words are little-endian. It is one loop, so that the state stays in registers.
+ * Hashes the concatenation of the four bytes of `head`, `middle` from position `from` on (zero-padded to a multiple of
+ * four bytes), and `tail`. Writes two words into `out`. All words are little-endian. A single loop does all the work,
+ * so that the state stays in registers.
  */
 export function halfSipHash(head: number, middle: Uint8Array, from: number, tail: Uint8Array, out: Int32Array): void {
   let v0 = K0;
@@ -16,7 +17,7 @@ export function halfSipHash(head: number, middle: Uint8Array, from: number, tail
   let v3 = K1 ^ 0x74656462;
   const tailAt = (middle.length - from + 3) & ~3;
   const lastAt = tailAt + (tail.length & ~3);
-  // Two more steps after the last word give the two words of the result.
+  // The loop runs two extra iterations after the last input word. Each finalizes one word of the result.
   for (let at = -4; at <= lastAt + 8; at += 4) {
     let word = 0;
     if (at < tailAt) word = at < 0 ? head : wordAt(middle, from + at);
@@ -45,7 +46,7 @@ export function halfSipHash(head: number, middle: Uint8Array, from: number, tail
   out[1] = v1 ^ v3;
 }
 
-/** Bytes beyond the end count as zeros. */
+/** Reads a little-endian 32-bit word. Bytes beyond the end count as zeros. */
 function wordAt(bytes: Uint8Array, at: number): number {
   if (at + 4 <= bytes.length)
     return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24);

@@ -1,14 +1,20 @@
-/** JSON as the commands, questions and results of Synod's own state machines. People can read it in the log. */
+/**
+ * JSON helpers for the commands, queries and results of Synod's built-in state machines. JSON keeps their logs
+ * readable.
+ */
 import { SynodError } from '../base/errors.ts';
 import { compareBytes } from '../base/batch.ts';
 import { decodeSoundText, decodeText, isSoundText } from '../base/text.ts';
 import type { ReadableRows, Row } from './state-machine.ts';
 
-/** Texts, commas and opening brackets. Commands and questions have a few; a million would take a second, and a hundred megabytes. */
+/**
+ * Maximum number of strings, commas and opening brackets in one JSON document. Real commands have only a few, while
+ * parsing a million would take a second and a hundred megabytes.
+ */
 const MARKS_MAX = 1_000;
 const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[,[{]/g;
 
-/** Throws INVALID_ARGUMENT for anything but a JSON object of few fields. */
+/** Parses a JSON object. Throws INVALID_ARGUMENT for anything else, or if it exceeds `MARKS_MAX`. */
 export function parseObject(bytes: Uint8Array): Record<string, unknown> {
   if (bytes.length > MARKS_MAX) requireFew(bytes);
   let value: unknown;
@@ -27,15 +33,16 @@ function requireFew(bytes: Uint8Array): void {
     if (count === MARKS_MAX) throw refusal(bytes, 'the JSON has too many fields');
 }
 
-/** `what` is wrong with the bytes that a client sent. */
+/** Builds an INVALID_ARGUMENT error from the complaint `what` and the first 80 bytes that the client sent. */
 export function refusal(bytes: Uint8Array, what: string): SynodError {
   const start = decodeText(bytes.subarray(0, 80));
   return new SynodError('INVALID_ARGUMENT', `${what}; this came: ${JSON.stringify(start)}`);
 }
 
 /**
- * Throws INVALID_ARGUMENT for a field that a command or question does not have: a misspelt condition must not be dropped. `forms`: the
- * fields that belong together, with the one by which they are known first. For what clients send, and not for what a log may hold.
+ * Throws INVALID_ARGUMENT if a command or query has an unknown field, so that a misspelt condition is not silently
+ * ignored. Each of `forms` lists the fields of one kind of command, beginning with the field that identifies the kind.
+ * Use this only on client input, never on commands that are already in a log.
  */
 export function requireFields(bytes: Uint8Array, ...forms: readonly (readonly [string, ...string[]])[]): void {
   const given = parseObject(bytes);
@@ -46,7 +53,7 @@ export function requireFields(bytes: Uint8Array, ...forms: readonly (readonly [s
   throw refusal(bytes, `the field ${JSON.stringify(stray.slice(0, 80))} is not known here, only ${allowed}`);
 }
 
-/** A whole number, or undefined if there is none. Throws INVALID_ARGUMENT for anything else, and below `min`. */
+/** Validates an optional whole number of at least `min`. Throws INVALID_ARGUMENT for any other value. */
 export function wholeNumber(value: unknown, min = Number.MIN_SAFE_INTEGER): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value;
@@ -54,7 +61,9 @@ export function wholeNumber(value: unknown, min = Number.MIN_SAFE_INTEGER): numb
   throw new SynodError('INVALID_ARGUMENT', `${JSON.stringify(value)} is not a whole number from ${from} to 2^53 − 1`);
 }
 
-/** Throws INVALID_ARGUMENT for a name that is not the one that was meant (`isSoundText`). */
+/**
+ * Throws INVALID_ARGUMENT for a name that is invalid UTF-8 or shows signs of a lossy conversion (see `isSoundText`).
+ */
 export function requireSound(text: string): void {
   if (!isSoundText(text))
     throw new SynodError(
@@ -63,7 +72,7 @@ export function requireSound(text: string): void {
     );
 }
 
-/** A text, or undefined if there is none. Throws INVALID_ARGUMENT for anything else. */
+/** Validates an optional string. Throws INVALID_ARGUMENT for any other value. */
 export function optionalText(value: unknown): string | undefined {
   if (value === undefined || typeof value === 'string') return value;
   throw new SynodError('INVALID_ARGUMENT', `${JSON.stringify(value)} is not a text`);
@@ -85,7 +94,9 @@ export function decodeJson(bytes: Uint8Array): unknown {
   return JSON.parse(decodeText(bytes));
 }
 
-/** A page of the rows whose keys begin with `prefix`, after the key `after`. `more`: there are others after them. */
+/**
+ * Returns at most `limit` rows whose keys begin with `prefix` and sort after `after`. `more` is true if others follow.
+ */
 export function pageOf(
   rows: ReadableRows,
   prefix: string,

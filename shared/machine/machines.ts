@@ -1,4 +1,4 @@
-/** The state machines of Synod, by name. */
+/** Synod's built-in state machines, and the names of their logs. */
 import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { counters } from './counters.ts';
 import type { OpenSession } from './entry.ts';
@@ -6,7 +6,9 @@ import { retention } from './retention.ts';
 import type { MachineOf, StateMachine } from './state-machine.ts';
 import { stores } from './stores.ts';
 
-/** Only learners propose to these logs: they check each command first. */
+/**
+ * The prefix of every state machine's log. Only learners may propose to these logs, because they validate each command.
+ */
 export const MACHINE_LOG_PREFIX = `${RESERVED_LOG_PREFIX}machine.`;
 
 export const MACHINES: ReadonlyMap<string, StateMachine> = new Map([
@@ -15,24 +17,27 @@ export const MACHINES: ReadonlyMap<string, StateMachine> = new Map([
   ['stores', stores],
 ]);
 
-/** The log of the state machine with this name. */
+/** Returns the name of a state machine's log. */
 export function machineLog(name: string): string {
   return `${MACHINE_LOG_PREFIX}${name}`;
 }
 
-/** The entry that opens a session. No command comes without one, so it also brings each log to the present rules for digests. */
+/**
+ * Builds the entry that opens a session. Every command needs a session, so this entry also serves to switch each log to
+ * the current digest rules.
+ */
 export function sessionOpening(client: string, isOrdered = false): OpenSession {
   const opening = { kind: 'open-session', client, beginsFingerprint: true, beginsByteCheckpoints: true } as const;
   return isOrdered ? { ...opening, isOrdered } : opening;
 }
 
-/** Its commands say how much of each log is kept, and which logs are ended. */
+/** The log whose commands set how much of every other log is retained, and which logs are ended. */
 export const RETENTION_LOG = machineLog('retention');
 
-/** Its commands create and delete stores. */
+/** The log whose commands create and delete stores. */
 export const STORES_LOG = machineLog('stores');
 
-/** Finds the state machine of a log among these. */
+/** Returns a function that looks up one of `machines` by the name of its log. */
 export function machinesByLog(machines: ReadonlyMap<string, StateMachine>): MachineOf {
   const byLog = new Map([...machines].map(([name, machine]) => [machineLog(name), machine]));
   return (log) => byLog.get(log);

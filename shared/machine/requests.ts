@@ -1,8 +1,9 @@
 /**
  * The request ids of one log (R12), in the order of their slots. They are part of its session table.
  *
- * No clock decides when an id is forgotten. A proposer that saw a slot chosen five minutes ago says so in its entries
- * (`forgetBelow`), and applying such an entry forgets the ids below that slot.
+ * Learners use no clock to expire ids, because all of them must expire an id at the same slot. Instead, a proposer
+ * writes into its entries a slot that it saw chosen five minutes ago (`forgetBelow`), and applying such an entry
+ * forgets the ids below that slot.
  */
 import { fnv1a, numberAt, putNumber, uint32At } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
@@ -11,15 +12,19 @@ import { partitionPoint } from '../base/search.ts';
 import { sha256 } from '../base/sha256.ts';
 import { encodeText } from './json.ts';
 
-/** A tag stands for a request in an entry. It has 16 bytes of the id's SHA-256, and 8 bytes of that of the caller's value. */
+/**
+ * A tag represents a request in an entry: 16 bytes of the SHA-256 of its id, then 8 bytes of the SHA-256 of its value.
+ */
 export const TAG_BYTES = 24;
 const ID_BYTES = 16;
-/** A record is a tag and its slot. */
+/** A record is a tag followed by the slot in which the request took effect. */
 const RECORD_BYTES = TAG_BYTES + 8;
 const NO_RECORDS = new Uint8Array(0);
 const NO_LINKS = new Int32Array(0);
 
-/** Throws INVALID_ARGUMENT for an id that is empty or too long. */
+/**
+ * Validates a request id and returns its UTF-8 bytes. Throws INVALID_ARGUMENT if it is empty, too long or malformed.
+ */
 export function readRequestId(id: string): Uint8Array {
   const bytes = encodeText(id);
   if (bytes.length > 0 && bytes.length <= LIMITS.requestIdBytesMax && id.isWellFormed()) return bytes;
@@ -39,19 +44,24 @@ export function reusedIdError(slot: number): SynodError {
   return new SynodError('INVALID_ARGUMENT', message).because('request-id-reused');
 }
 
-/** Where an id took effect, and whether it came with the same value. */
+/** The slot in which a request id took effect earlier, and whether that request had the same value. */
 export interface EarlierRequest {
   readonly slot: number;
   readonly isSameValue: boolean;
 }
 
-/** A million ids must not be a million objects, so this is a hash table with chains in typed arrays. */
+/**
+ * A chained hash table of request ids. It lives in typed arrays, so that a million ids are not a million heap objects.
+ */
 export class Requests {
   /** The records in use are those from `#from` up to `#end`. A record never changes once it is written. */
   #records = NO_RECORDS;
   #from = 0;
   #end = 0;
-  /** Each bucket names its newest record, and each record the next older one. A chain ends below `#from`, so forgetting unlinks nothing. */
+  /**
+   * `#newest` holds the index of each bucket's newest record, and `#older` links each record to the next older one in
+   * its bucket. A lookup stops at an index below `#from`, so expired records need not be unlinked.
+   */
   #newest = NO_LINKS;
   #older = NO_LINKS;
   #sum = 0;
@@ -84,7 +94,7 @@ export class Requests {
     return undefined;
   }
 
-  /** How many ids `forget` would leave. */
+  /** Returns the number of ids in `slot` or later, which is how many `forget(slot)` would leave. */
   sizeFrom(slot: number): number {
     if (slot <= this.firstSlot) return this.size;
     return this.size - partitionPoint({ length: this.size }, (_, at) => this.#slotAt(this.#from + at) < slot);
@@ -95,7 +105,7 @@ export class Requests {
     for (; this.#from < from; this.#from++) this.#sum = (this.#sum - this.#checksumAt(this.#from)) >>> 0;
   }
 
-  /** Adds the id at the start of `tag`, which must be new. Its slot is above all others. */
+  /** Records a new request from the first `TAG_BYTES` bytes of `tag`. `slot` must be above all recorded slots. */
   add(tag: Uint8Array, slot: number): void {
     const capacity = this.#older.length;
     if (this.#end === capacity || capacity > 4 * (this.size + 2)) this.#resize();
@@ -106,12 +116,12 @@ export class Requests {
     this.#link(this.#end++);
   }
 
-  /** A view of all records. Later changes of the table leave it as it is. */
+  /** Returns a view of all records. Later changes to the table do not affect the view. */
   export(): Uint8Array {
     return this.#records.subarray(this.#from * RECORD_BYTES, this.#end * RECORD_BYTES);
   }
 
-  /** Adds the output of `export`, with pauses. */
+  /** Adds the records that `export` returned, yielding now and then. */
   *import(records: Uint8Array): Generator<void, void> {
     if (records.length % RECORD_BYTES !== 0)
       throw new SynodError('INVALID_ARGUMENT', 'a session table ends in the middle of a request id');

@@ -1,15 +1,16 @@
 /**
- * How much of each log the learners keep: a state machine, so that all of them keep the same, also those that were away meanwhile.
+ * The retention policy of each log. It is a state machine, so that all learners follow the same policy, including those
+ * that were down when it was set.
  *
- *   {"trim":"orders","below":1000}                       the slots below are gone for good
- *   {"keep":"orders","slots":100000,"bytes":1048576}     only the latest ones; without limits, everything from now on
- *   {"end":"orders"}                                     the whole log is gone for good, and its name is not used again
- *   {"end":"orders","empty":true}                        the same, also if the log never had a value
+ *   {"trim":"orders","below":1000}                       permanently drops the slots below 1000
+ *   {"keep":"orders","slots":100000,"bytes":1048576}     keeps only the latest entries; without limits, keeps all
+ *   {"end":"orders"}                                     permanently deletes the log; its name cannot be reused
+ *   {"end":"orders","empty":true}                        the same, even if the log never had a value
  *
- * Each command may name the state that its sender saw (`seen.ts`). The log of a module has no limits, but takes a "keep" without any: that
- * cancels an "end" which is still on its way.
+ * Each command may name the state that its sender saw (`seen.ts`). The log of a user's state machine module cannot have
+ * limits, but accepts a "keep" without any, which cancels an "end" that is still in flight.
  *
- * What it says takes effect in the background (`services/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
+ * Learners carry out the policy in the background (`services/learner/trim/`). An ended log leaves a tombstone row.
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
@@ -41,36 +42,42 @@ export type RetentionCommand = Seen &
     | { readonly end: string; readonly empty?: true }
   );
 
-/** What is kept of a log: the slots from `below` on, and of these the latest so many slots and bytes. */
+/** A log's retention policy: keep the slots from `below` on, and of those at most the latest `slots` and `bytes`. */
 export interface Retention {
   readonly below: number;
   readonly slots?: number;
   readonly bytes?: number;
-  /** Nothing is kept. */
+  /** The log was ended: all of it is deleted. */
   readonly ended?: boolean;
-  /** The count of changes after the last command for this log. */
+  /** The machine's change counter (`seen.ts`) after the last command for this log. */
   readonly changed?: number | undefined;
 }
 
-/** What is kept of the log now, also after a command that was refused. */
+/** The result of a command: the log's current policy, even if the command was refused. */
 export type RetentionResult = Retention & Partial<Late>;
 
-/** A question is {"after":"name"} or {}. */
+/** The response to a query, which is {} or {"after":"name"}. */
 export interface RetentionList {
   readonly logs: readonly ({ readonly log: string } & Retention)[];
   readonly more: boolean;
   /** How many logs were ended. */
   readonly ended: number;
-  /** For "seen". */
+  /** The machine's change counter, which a client passes as "seen" in its next command. */
   readonly changes: number;
 }
 
-/** The logs of state machines from modules. Those of Synod's own machines are never ended. */
+/** Matches the logs of state machines from users' modules. The logs of built-in machines are never ended. */
 const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
-/** Synod cannot do without these names. A proposer's probes can take another one. */
+/**
+ * Matches the reserved logs that Synod needs and that cannot be ended. A proposer's own probe log can, because the
+ * proposer then takes another name.
+ */
 const NEEDED_LOG = /^synod\.(?:|probe|machine\.(?:counters|retention|stores))$/;
 const LIST_MAX = 1_000;
-/** Learners refuse to propose more than `endedLogsMax`, except for deleted stores. Every acceptor keeps a tombstone of each in memory. */
+/**
+ * Hard limit on ended logs, because every acceptor keeps a tombstone for each in memory. Learners refuse to propose
+ * more than `endedLogsMax`, except for the logs of deleted stores.
+ */
 const ENDED_MAX = LIMITS.endedLogsMax + LIMITS.logsMax;
 const ENDED: Retention = { below: 0, ended: true };
 
@@ -111,7 +118,7 @@ export const retention: StateMachine = {
   read(bytes, rows) {
     requireFields(bytes, ['after']);
     const { page, more } = pageOf(rows, '', optionalText(parseObject(bytes)['after']), LIST_MAX);
-    // Ended logs come after all others.
+    // Tombstones sort after all policies, so the list is complete once a page contains one.
     const kept = page.filter(({ key }) => isLimit(key));
     const logs = kept.map(({ key, value }) => ({ log: decodeText(key), ...(decodeJson(value) as Retention) }));
     const { ended, changes = 0 } = countsIn(rows);
@@ -124,16 +131,19 @@ export const retention: StateMachine = {
   },
 };
 
-/** Whether a client's command also ends a log without values. `check` leaves that out: only the learner that proposes it needs to know. */
+/**
+ * Whether a client's "end" command also applies to a log without values. `check` drops this field, because only the
+ * learner that proposes the command needs it.
+ */
 export function endsEmpty(command: Uint8Array): boolean {
   return parseObject(command)['empty'] === true;
 }
 
-/** No name of a log begins with this byte in UTF-8. */
+/** The first byte of the keys of tombstones and counts. It never occurs in UTF-8, so no log name begins with it. */
 const ENDED_BYTE = 0xff;
 const COUNT_KEY = Uint8Array.of(ENDED_BYTE);
 
-/** The key of the row that an ended log leaves behind. */
+/** Returns the key of the tombstone row of an ended log. */
 export function endedKey(log: string): Uint8Array {
   const key = new Uint8Array(17);
   putHex(key, 1, tombstoneOf(log));
@@ -141,17 +151,17 @@ export function endedKey(log: string): Uint8Array {
   return key;
 }
 
-/** The tombstone in such a key; undefined for the key of any other row. */
+/** Extracts the tombstone from a key that `endedKey` made. Returns undefined for any other key. */
 export function tombstoneIn(key: Uint8Array): string | undefined {
   return key[0] === ENDED_BYTE && key.length > COUNT_KEY.length ? toHex(key.subarray(1)) : undefined;
 }
 
-/** Whether a row says how much is kept of a log. The others are tombstones and counts. */
+/** Whether the row with this key holds a log's retention policy, rather than a tombstone or the counts. */
 export function isLimit(key: Uint8Array): boolean {
   return key[0] !== ENDED_BYTE;
 }
 
-/** Limits come before all other rows. */
+/** Whether any log has a retention policy. Policies sort first, so only the first row is examined. */
 export function hasLimits(rows: ReadableRows): boolean {
   for (const { key } of rows.range(new Uint8Array(0))) return isLimit(key);
   return false;
@@ -167,12 +177,12 @@ function countsIn(rows: ReadableRows): Counts {
   return row === undefined ? { ended: 0 } : (decodeJson(row) as Counts);
 }
 
-/** The log that a command asks to end, if it is one that does. It may have come too late. */
+/** Returns the log that an "end" command names, or undefined for other commands. The command may have been refused. */
 export function endedBy(command: Uint8Array): string | undefined {
   return textOrNone(parseObject(command)['end']);
 }
 
-/** What a command that took effect has changed: of which log, and what is kept of it now. */
+/** Returns the log that an applied command names, and that log's resulting policy. */
 export function changeOf(command: Uint8Array, result: Uint8Array): { readonly log: string; readonly kept: Retention } {
   const { end, trim, keep } = parseObject(command);
   return { log: textOrNone(end) ?? textOrNone(trim) ?? textOrNone(keep) ?? '', kept: decodeJson(result) as Retention };
@@ -190,7 +200,8 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
   const given = parseObject(bytes);
   const { trim, below, keep, slots, bytes: size, end } = given;
   const seen = seenIn(given);
-  // Learners end the log of a store that was deleted; they refuse that to clients.
+  // A store's log is accepted here, because learners end it when the store is deleted. Learners refuse such a command
+  // from a client.
   if (typeof end === 'string')
     return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !NEEDED_LOG.test(end)), ...seen };
   if (typeof trim === 'string') {

@@ -1,7 +1,8 @@
 /**
- * The fingerprint of a set of rows: the sum of the hashes of all rows, 64 bits. Changing a row costs the hashes of its old and its new
- * value, however many rows there are. It covers key and value as the state machine sees them, not how they are stored. It finds bugs and
- * damage, and does not protect against somebody who chooses the rows. Sums are saved and compared, so neither function may change.
+ * The fingerprint of a set of rows: the 64-bit sum of the hashes of all rows. Updating it for a changed row costs only
+ * the hashes of the old and the new value. It covers keys and values as the state machine sees them, not as they are
+ * stored. It detects bugs and corruption, but not deliberately crafted rows. Sums are stored and compared between
+ * learners, so the hash functions must not change.
  */
 import { putUint32 } from '../base/bytes.ts';
 import { sha256 } from '../base/sha256.ts';
@@ -9,19 +10,22 @@ import { halfSipHash } from './half-sip-hash.ts';
 import type { Row } from './state-machine.ts';
 
 /**
- * The hash of a row. 1: that of 0.2.0, in which some pairs of changed bits cancel one another. 2: HalfSipHash, from the first entry
- * with `OpenSession.beginsFingerprint` on, so that all learners change at the same slot. 3: a mix of the row's checksum, for stores.
+ * Selects the hash function for rows.
+ * - 1: the hash of Synod 0.2.0, in which some pairs of flipped bits cancel out.
+ * - 2: HalfSipHash. A log switches to it at the first entry with `OpenSession.beginsFingerprint`, so all learners
+ *   switch at the same slot.
+ * - 3: a mix of the row's checksum, for stores.
  */
 export type SumVersion = 1 | 2 | 3;
 
 export const STORE_SUM = 3;
 
-/** In version 2, a value of this size is hashed by its SHA-256, which the processor computes faster. */
+/** In version 2, a value of at least this many bytes is first reduced with SHA-256, which is faster for long input. */
 const LONG_BYTES = 2_048;
 
 const hashed = new Int32Array(2);
 
-/** Odd multipliers of the two words of version 1. */
+/** Odd multipliers for the two 32-bit words of a version 1 hash. */
 const A = 0x85ebca6b;
 const B = 0x27d4eb2f;
 
@@ -48,9 +52,9 @@ export class RowSum {
     this.count(key, 0, value, 1);
   }
 
-  /** Adds a row, or removes it if the sign is −1. Its key begins at position `keyAt`. */
+  /** Adds a row to the sum, or subtracts it if `sign` is −1. The bytes of `key` before `keyAt` are ignored. */
   count(key: Uint8Array, keyAt: number, value: Uint8Array, sign: 1 | -1): void {
-    // With the length of the key, so that bytes cannot move between key and value unnoticed.
+    // Hash the key's length too, so that moving bytes between key and value changes the hash.
     const length = key.length - keyAt;
     if (this.version === 1) {
       const own = keyAt === 0 ? key : key.subarray(keyAt);
@@ -62,13 +66,16 @@ export class RowSum {
     this.#low = (this.#low + sign * (hashed[1] ?? 0)) >>> 0;
   }
 
-  /** Version 3. A CRC is linear, so changes to two rows could cancel one another in a plain sum of checksums. */
+  /**
+   * Adds or subtracts a row by its checksum (version 3). The checksum is mixed first: a CRC is linear, so changes to
+   * two rows could cancel out in a plain sum.
+   */
   countChecksum(checksum: number, sign: 1 | -1): void {
     this.#high = (this.#high + sign * finish(checksum)) >>> 0;
     this.#low = (this.#low + sign * finish(Math.imul(~checksum, A))) >>> 0;
   }
 
-  /** As it enters a digest. */
+  /** Returns the 8 bytes that represent the sum in a log's digest. */
   bytes(): Uint8Array {
     const bytes = new Uint8Array(8);
     putUint32(bytes, 0, this.#high);
@@ -76,7 +83,7 @@ export class RowSum {
     return bytes;
   }
 
-  /** Adds all that was added to another sum of the same version, and removes what was removed from it. */
+  /** Applies the additions and subtractions accumulated in `other`, which must have the same version. */
   join(other: RowSum): void {
     this.#high = (this.#high + other.#high) >>> 0;
     this.#low = (this.#low + other.#low) >>> 0;
@@ -87,7 +94,7 @@ export class RowSum {
   }
 }
 
-/** Version 1: 32 bits of both byte strings. */
+/** The version 1 hash of a key and its value, 32 bits. */
 function hash(key: Uint8Array, value: Uint8Array, factor: number): number {
   return finish(mix(mix(Math.imul(key.length + 1, factor), key, factor), value, factor) ^ value.length);
 }

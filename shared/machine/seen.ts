@@ -1,16 +1,19 @@
 /**
- * A command whose sender gave up may still enter its log, for example when a paused learner goes on. It must not undo what was done since.
- * So a state machine counts its changes, and notes with each thing the count at which it last changed. The sender reads the count, and names
- * it in the field "seen". The command is refused if its thing has changed since.
+ * Optimistic concurrency control for the built-in state machines. A command may enter its log long after its sender
+ * timed out, for example when a paused learner resumes, and must not undo later changes. So a machine counts its
+ * changes, and records for each item (a log or a store) the count at its last change. The sender reads the count and
+ * passes it in the field "seen". The command is refused if its item has changed since.
  */
 import { wholeNumber } from './json.ts';
 
 export interface Seen {
-  /** The count that the sender read. Null: it named none. Undefined: a stored command without the field. */
+  /**
+   * The change count that the sender read. Null if it gave none; undefined in stored commands that predate this field.
+   */
   readonly seen?: number | null;
 }
 
-/** The result of a command that came too late. */
+/** The result of a command that was refused because its item changed after the sender read it. */
 export interface Late {
   readonly refused: string;
   readonly late: true;
@@ -21,15 +24,18 @@ export function seenIn({ seen }: Readonly<Record<string, unknown>>): Seen {
   return count === undefined ? {} : { seen: count };
 }
 
-/** Undefined if the command is in time. `changed`: the count at which its thing last changed. `what`: what has happened then, for people. */
+/**
+ * Returns a refusal if the command's item changed after the sender read it, and otherwise undefined. `changed` is the
+ * count at the item's last change, and `what` describes that change for the error message.
+ */
 export function lateness({ seen }: Seen, changed: number | undefined, what: string): Late | undefined {
   if (typeof seen !== 'number' || (changed ?? 0) <= seen) return undefined;
   return { refused: `${what} since this command was sent. Check the present state, and send it again`, late: true };
 }
 
 /**
- * The count with this command. It is undefined until a command has the field, so that stored commands without it lead to the rows that they
- * always had: JSON leaves out what is undefined.
+ * Returns the change count after this command. It stays undefined until the first command with a "seen" field, so that
+ * replaying older commands produces the same rows as before (JSON omits undefined fields).
  */
 export function countWith({ seen }: Seen, count: number | undefined): number | undefined {
   return seen === undefined && count === undefined ? undefined : (count ?? 0) + 1;

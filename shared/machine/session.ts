@@ -1,6 +1,6 @@
 /**
- * One session: which sequence numbers of a client took effect, and in which slots. Numbers up to the floor are forgotten. The numbers
- * above it form the window, which needs memory only for those that took effect.
+ * One client session: which of its sequence numbers took effect, and in which slots. Numbers up to the floor are
+ * forgotten. The numbers above it form the window, which uses memory only for those that took effect.
  */
 import { briefBytes, putUint32 } from '../base/bytes.ts';
 import { ByteWriter } from './bytes.ts';
@@ -9,7 +9,7 @@ import { NO_SUM, SUM_BYTES } from './sum.ts';
 import { Window } from './window.ts';
 
 const FREE = -1;
-/** Odd multipliers of the two words of a mark. */
+/** Odd multipliers for the two 32-bit words of a session's hash (`mark0` and `mark1`). */
 const A = 0x85ebca6b;
 const B = 0x27d4eb2f;
 
@@ -24,21 +24,25 @@ export class Session {
   readonly client: string;
   /** The slot at which the session was opened. */
   readonly number: number;
-  /** The slot of its latest entry that was not refused. */
+  /** The slot of the session's latest entry that was not refused. */
   used: number;
-  /** The client has the answers to all numbers up to this one. */
+  /** The client has acknowledged the responses to all sequence numbers up to this one. */
   floor = 0;
-  /** A number takes effect only after all lower ones have, or are acknowledged. So its window has no gaps. */
+  /**
+   * If true, a number takes effect only after all lower ones have, or are acknowledged. The window then has no gaps.
+   */
   isOrdered = false;
-  /** Neighbours in the order of use. The table's list maintains them. */
+  /** Links in the least-recently-used list, which `Sessions` maintains. */
   older: Session | undefined = undefined;
   newer: Session | undefined = undefined;
-  /** What this session adds to the fingerprint of the table, as two 32-bit words; zero until it is first added. */
+  /** The session's hash, as two 32-bit words that are added to the table's fingerprint. Zero until first computed. */
   mark0 = 0;
   mark1 = 0;
-  /** Its checksums are not part of the state: see `Sessions`. */
+  /** The value checksums in the window are not part of the replicated state; see `sessions.ts`. */
   readonly #window = new Window();
-  /** Sums over the (number, slot) pairs of the window, updated with every change so that a mark costs the same for any window. */
+  /**
+   * Running sums of the hashes of the window's (sequence, slot) pairs, so that hashing the session takes constant time.
+   */
   #pairs0 = 0;
   #pairs1 = 0;
 
@@ -48,13 +52,13 @@ export class Session {
     this.used = used;
   }
 
-  /** The slot where this number took effect; −1 if it did not, or is at or below the floor. */
+  /** Returns the slot where this sequence number took effect, or −1 if it did not or is at or below the floor. */
   slotOf(sequence: number): number {
     const at = this.#window.find(sequence);
     return at === undefined ? FREE : this.#window.slotAt(at);
   }
 
-  /** The checksum of the value with which this number took effect; `NO_SUM` if it did not, or if an older version saved it. */
+  /** Returns the checksum of the value that took effect under this sequence number, or `NO_SUM` if none is recorded. */
   sumOf(sequence: number): number {
     const at = this.#window.find(sequence);
     return at === undefined ? NO_SUM : this.#window.sumAt(at);
@@ -82,7 +86,7 @@ export class Session {
     for (let at = 0; at < this.size; at++) visit(this.#window.sequenceAt(at), this.#window.slotAt(at));
   }
 
-  /** How many numbers the window holds. */
+  /** The number of sequence numbers in the window. */
   get size(): number {
     return this.#window.size;
   }
@@ -92,7 +96,7 @@ export class Session {
     return 400 + this.#window.bytes;
   }
 
-  /** Updates `mark0` and `mark1`: two 32-bit words that cover everything this session has recorded. */
+  /** Recomputes the session's hash (`mark0` and `mark1`) from everything that it has recorded. */
   remark(): void {
     let a = 0x811c9dc5;
     let b = 0x9e3779b9;
@@ -109,7 +113,10 @@ export class Session {
     this.mark1 = mix(b, this.#pairs1, B);
   }
 
-  /** Client, number, last use, floor and window. Slots are stored as distances below the last use, which keeps them short. */
+  /**
+   * Serializes the client id, last use, session number, floor and window. Slots are written as distances below the last
+   * use, which keeps their varints short.
+   */
   write(to: ByteWriter): void {
     to.hex(this.client)
       .varint(this.used)
@@ -126,7 +133,7 @@ export class Session {
     to.varint(count).raw(window.done());
   }
 
-  /** The checksums of the window's values, which `write` leaves out. */
+  /** Serializes the checksums of the window's values, which `write` leaves out. */
   writeSums(to: ByteWriter): void {
     const bytes = briefBytes(SUM_BYTES * this.size);
     for (let at = 0; at < this.size; at++) putUint32(bytes, SUM_BYTES * at, this.#window.sumAt(at));
@@ -140,7 +147,7 @@ export class Session {
     for (let at = 0; at < count; at++) this.#window.setSumAt(at, view.getUint32(SUM_BYTES * at));
   }
 
-  /** Throws if it has more than `window` numbers. */
+  /** Parses what `write` wrote. Throws if the session has more than `window` sequence numbers. */
   static read(from: ByteReader, window: number): Session {
     const client = from.hex(16);
     const used = from.varint();
@@ -163,7 +170,10 @@ export class Session {
   }
 }
 
-/** A sum or a difference of two varints may have none itself. */
+/**
+ * Checks that `n` can be written back as a varint. In corrupt data, a sum or difference of two varints can be out of
+ * range.
+ */
 function writable(n: number, from: ByteReader): number {
   if (Number.isSafeInteger(n) && n >= 0) return n;
   throw from.fault(`holds a session with the number ${n}, which is not between 0 and 2^53 − 1`);

@@ -1,19 +1,24 @@
 /**
- * The session table of one log (R12): it decides which of the log's entries take effect. It is a function of the log's prefix
- * and of nothing else, so that every learner, and a leader that feeds it what it sends, comes to the same answers.
+ * The session table of one log (R12). It deduplicates retries by deciding which of the log's entries take effect. The
+ * table depends only on the entries applied so far, so all learners make the same decisions, and so does a leader that
+ * applies the entries it sends.
  *
- *   number ≤ floor            refused: `below-window`; the client said that it has the answer
- *   floor < number ≤ floor+W  applied the first time, `duplicate` of that first slot ever after
- *   number > floor+W          refused: `above-window`; nothing changes
+ * A command's sequence number is compared with its session's floor, the highest number that the client has
+ * acknowledged:
  *
- * W is `LIMITS.sessionWindow`. A command that takes effect raises the floor to what it acknowledges, and is judged by the
- * window as it is then. A refused entry changes nothing, not even the order of use.
+ *   number ≤ floor            refused as `below-window`: the client already has the response
+ *   floor < number ≤ floor+W  applied the first time, and afterwards a `duplicate` of that first slot
+ *   number > floor+W          refused as `above-window`
  *
- * An ordered session also refuses a number while a lower one above the floor has not taken effect. A command with a request id is
- * judged by that id as well (`requests.ts`).
+ * W is `LIMITS.sessionWindow`. A command that takes effect raises the floor to the number that it acknowledges, and is
+ * checked against that raised window. A refused entry changes nothing, not even the least-recently-used order.
  *
- * Beside each slot lies a short sum of the value. It is no part of the state: it decides nothing here, learners do not compare it, and
- * tables saved by older versions lack it. It only lets an answer tell a retry from another value under the same number.
+ * An ordered session also refuses a number while a lower one above the floor has not taken effect. A command with a
+ * request id is deduplicated by that id as well (`requests.ts`).
+ *
+ * The table keeps a short checksum of each value beside its slot, so that `lookup` can tell a retry from a different
+ * value under the same number. The checksum is not replicated state: `apply` ignores it, learners do not compare it,
+ * and tables saved by older versions lack it.
  */
 import { InvariantError, assert, assertNever } from '../base/assert.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -24,10 +29,12 @@ import { Session } from './session.ts';
 import { NO_SUM, SUM_BYTES, sumOf } from './sum.ts';
 
 /**
- * Why an entry of a session has no effect. `session-unknown`: the session was never opened in this log, so the number never took effect.
- * `session-expired`: it was opened and has expired, so it is no longer known whether the number took effect (outcome unknown).
- * `below-window`: the client acknowledged the number; it may have taken effect. `above-window`: too far ahead; it did not take effect.
- * The other three say nothing of other sendings of the number.
+ * The reasons why an entry of a session has no effect.
+ * - `session-unknown`: the session was never opened in this log, so the command never took effect.
+ * - `session-expired`: the session has expired, so it is unknown whether the command took effect earlier.
+ * - `below-window`: the client has acknowledged this sequence number; it may have taken effect.
+ * - `above-window`: the sequence number is too far ahead; it did not take effect.
+ * The other three refuse only this attempt, and imply nothing about other attempts with the same number.
  */
 export const SESSION_REFUSALS = [
   'session-unknown',
@@ -44,36 +51,36 @@ export type SessionRefusal = (typeof SESSION_REFUSALS)[number];
 export type Applied =
   | { readonly kind: 'no-op' }
   | { readonly kind: 'decree' }
-  /** The session is open. If `session` is a lower slot than this entry's, it was open before. */
+  /** The session is open. If `session` is below this entry's slot, an earlier entry had already opened it. */
   | { readonly kind: 'opened'; readonly session: number }
   | { readonly kind: 'applied' }
   | { readonly kind: 'duplicate'; readonly slot: number }
   | { readonly kind: 'refused'; readonly reason: SessionRefusal };
 
-/** What the table says about a proposal that is not applied yet. */
+/** The result of looking up a proposal that has not been applied yet. */
 export type Known =
   | { readonly kind: 'new' }
   | { readonly kind: 'known'; readonly slot: number }
-  /** The number took effect in this slot, with another value: this value did not take effect, and never will under this number. */
+  /** A different value took effect under this sequence number, in `slot`. The proposed value never will. */
   | { readonly kind: 'taken'; readonly slot: number }
-  /** The same holds for its request id. */
+  /** A different value took effect under this request id, in `slot`. */
   | { readonly kind: 'id-taken'; readonly slot: number }
   | { readonly kind: 'refused'; readonly reason: Exclude<SessionRefusal, 'request-id-reused'> };
 
 export interface SessionLimits {
-  /** How far above the floor a session may use numbers. Default `LIMITS.sessionWindow`. */
+  /** How far above its floor a session's sequence numbers may be. Default `LIMITS.sessionWindow`. */
   readonly window: number;
-  /** Sessions of one log. Default `LIMITS.sessionsMax`. */
+  /** Maximum number of open sessions in one log. Default `LIMITS.sessionsMax`. */
   readonly sessionsMax: number;
-  /** Request ids of one log. Default `LIMITS.requestsMax`. */
+  /** Maximum number of remembered request ids in one log. Default `LIMITS.requestsMax`. */
   readonly requestsMax?: number;
 }
 
-/** The format of an exported table. */
+/** The format version of an exported table. */
 const VERSION = 4;
-/** Sessions that an export writes between two pauses. */
+/** An export yields after writing this many sessions. */
 const PAUSE_SESSIONS = 16;
-/** Bytes that are read between two pauses. */
+/** An import yields after reading this many bytes. */
 const PAUSE_BYTES = 128 * 1024;
 const NO_OP: Applied = { kind: 'no-op' };
 const DECREE: Applied = { kind: 'decree' };
@@ -84,11 +91,14 @@ const REFUSED = Object.fromEntries(SESSION_REFUSALS.map((reason) => [reason, { k
 };
 
 export class Sessions {
-  /** Whether it notes a checksum of each command. Only learners propose to stores, and they never use a number twice. */
+  /**
+   * Whether to record a checksum of each command. Stores need none: only learners propose to them, and a learner never
+   * reuses a sequence number.
+   */
   notesSums = true;
-  /** Called with the client and the number of a session that expires. Default: does nothing. */
+  /** Called with the client id and the session number when a session expires. */
   onExpired: (client: string, number: number) => void = () => undefined;
-  /** Only `apply`, and the load of a table, may change them. */
+  /** The log's request ids. Only `apply` and the code that loads a table may change them. */
   readonly requests = new Requests();
 
   readonly #limits: SessionLimits;
@@ -96,15 +106,21 @@ export class Sessions {
   /** The greatest number of an expired session, −1 if none has expired. */
   #expired = -1;
   readonly #open = new Map<string, Session>();
-  /** Both ends of the list in the order of use, which is the order of `used`: no two sessions are used by the same slot. */
+  /**
+   * The ends of the least-recently-used list. It is sorted by `used`, which is unique, because a slot uses only one
+   * session.
+   */
   #oldest: Session | undefined = undefined;
   #newest: Session | undefined = undefined;
-  /** Sums of the marks of all sessions, up to date for entries below `#marked`. */
+  /** The sums of the hashes of all sessions. They reflect the entries below the slot `#marked`. */
   #mark0 = 0;
   #mark1 = 0;
   #marked = 0;
   #bytes = 0;
-  /** Of each export that is under way: writes a session now, unless it has done so. */
+  /**
+   * One callback for each running export. It serializes a session at once, unless that export has done so, and is
+   * called before the session changes.
+   */
   readonly #exports = new Set<(session: Session) => void>();
 
   constructor(limits: SessionLimits = LIMITS_OF_A_LOG) {
@@ -126,7 +142,7 @@ export class Sessions {
     return 500 + this.#bytes + this.requests.bytes;
   }
 
-  /** The greatest number of an expired session, −1 if none has expired. Part of the state. */
+  /** The greatest number of an expired session, or −1 if none has expired. This is part of the replicated state. */
   get expired(): number {
     return this.#expired;
   }
@@ -160,8 +176,8 @@ export class Sessions {
   }
 
   /**
-   * What the table says about a proposal: the same rules as `apply`, but nothing is applied. `acknowledged` is what the proposal would
-   * acknowledge; default 0. The result can be `taken` only if `value` is given.
+   * Predicts what `apply` would decide for a proposal, without changing the table. `acknowledged` is the number that
+   * the proposal would acknowledge. The result can be `taken` only if `value` is given.
    */
   lookup(
     client: string,
@@ -185,7 +201,10 @@ export class Sessions {
     return this.#open.get(client)?.number;
   }
 
-  /** The clients of all sessions that were used in or after a slot, latest first. Every change of a session counts as a use. */
+  /**
+   * Returns the client ids of all sessions used in or after `slot`, latest first. Every change to a session counts as a
+   * use.
+   */
   usedSince(slot: number): string[] {
     const clients: string[] = [];
     for (let s = this.#newest; s !== undefined && s.used >= slot; s = s.older) clients.push(s.client);
@@ -214,8 +233,8 @@ export class Sessions {
   }
 
   /**
-   * The whole table. Equal tables that have all their checksums give equal bytes, however they came about.
-   * It pauses, and entries may be applied meanwhile: the bytes are those of the table at the first step. Run it to its end.
+   * Serializes the whole table. Equal tables give equal bytes, provided that they have all their checksums. Entries may
+   * be applied while the generator yields: the result is a snapshot as of its first step. Run it to its end.
    */
   *export(): Generator<void, Uint8Array> {
     const head = new ByteWriter()
@@ -260,7 +279,7 @@ export class Sessions {
     return step.value;
   }
 
-  /** The same with pauses. */
+  /** Like `import`, but yields now and then. */
   static *importInSteps(
     bytes: Uint8Array,
     limits: SessionLimits = LIMITS_OF_A_LOG,
@@ -297,20 +316,23 @@ export class Sessions {
     return table;
   }
 
-  /** One session as bytes, undefined if the client has no open session. */
+  /** Serializes the client's session as a row. Returns undefined if the client has no open session. */
   exportSession(client: string): Uint8Array | undefined {
     const session = this.#open.get(client);
     if (session === undefined) return undefined;
     const to = new ByteWriter();
     session.write(to);
-    // Padding, which stored rows have.
+    // The stored row format has unused padding here.
     to.raw(new Uint8Array(SUM_BYTES * session.size));
     session.writeSums(to);
     if (session.isOrdered) to.varint(1);
     return to.done().slice();
   }
 
-  /** A table from the rows written by `exportSession`, in any order, after all slots below `next` were applied. It pauses. */
+  /**
+   * Rebuilds a table from rows that `exportSession` wrote after all slots below `next` were applied. The rows may come
+   * in any order. Yields now and then.
+   */
   static *fromRowsInSteps(
     next: number,
     expired: number,
@@ -322,7 +344,7 @@ export class Sessions {
     for (const row of rows) {
       const from = new ByteReader(row, 'a session');
       const session = Session.read(from, limits.window);
-      // Rows of 0.1.0 end here.
+      // Rows written by Synod 0.1.0 end here, without padding and checksums.
       if (!from.ended) from.raw(SUM_BYTES * session.size);
       if (!from.ended) session.readSums(from);
       session.isOrdered = !from.ended;
@@ -398,7 +420,9 @@ export class Sessions {
     return isFull ? REFUSED['too-many-request-ids'] : NEW;
   }
 
-  /** Records a new id. Returns the outcome only if the command must have no effect. */
+  /**
+   * Records a new request id and returns undefined. If the command must not take effect, returns its outcome instead.
+   */
   #applyRequest(slot: number, request: Request): Applied | undefined {
     const known = this.#lookupRequest(request);
     if (known.kind === 'known') return { kind: 'duplicate', slot: known.slot };
@@ -408,13 +432,16 @@ export class Sessions {
     return undefined;
   }
 
-  /** The session with this client and this number. A later session of the same client does not match. */
+  /** Finds a session by client id and session number. A later session of the same client does not match. */
   #find(client: string, number: number): Session | undefined {
     const session = this.#open.get(client);
     return session?.number === number ? session : undefined;
   }
 
-  /** A session number above every expired one was never opened. Below, it is no longer known. */
+  /**
+   * Classifies a session number that is not in the table. One above all expired numbers was never opened; any other may
+   * have expired.
+   */
   #missing(number: number): 'session-expired' | 'session-unknown' {
     return number <= this.#expired ? 'session-expired' : 'session-unknown';
   }
@@ -442,7 +469,10 @@ export class Sessions {
     this.onExpired(oldest.client, oldest.number);
   }
 
-  /** Every change of a session begins here. */
+  /**
+   * Marks a session as most recently used. Call this before changing it, so that running exports serialize its old
+   * state.
+   */
   #use(session: Session, slot: number): void {
     for (const write of this.#exports) write(session);
     session.used = slot;
@@ -485,12 +515,15 @@ function* joinedInSteps(pieces: readonly Uint8Array[]): Generator<void, Uint8Arr
   return all;
 }
 
-/** Whether the value is certainly not the one with this checksum. */
+/** Whether `value` certainly differs from the value whose checksum is `sum`. False if either is missing. */
 function isOther(sum: number, value: Uint8Array | undefined): boolean {
   return value !== undefined && sum !== NO_SUM && sum !== sumOf(value);
 }
 
-/** The floor after this number took effect. It never goes down, and stays below the number, whose answer is still awaited. */
+/**
+ * Returns the session's floor after `sequence` takes effect. The floor never falls, and stays below `sequence`, whose
+ * response the client still awaits.
+ */
 function floorAfter(session: Session, sequence: number, acknowledged: number): number {
   return Math.max(session.floor, Math.min(acknowledged, sequence - 1));
 }

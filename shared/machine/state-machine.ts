@@ -12,14 +12,17 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
-/** The rows of one state machine. The arrays that it returns are copies. */
+/** Read access to the rows of one state machine. The returned arrays are copies. */
 export interface ReadableRows {
   get(key: Uint8Array): Uint8Array | undefined;
-  /** Rows with from ≤ key < below, ascending. Without `below`, to the last row. Leave the loop before the next `yield`, unless the rows are those of a command. */
+  /**
+   * Iterates over the rows with from ≤ key < below in ascending order; without `below`, up to the last row. Finish the
+   * loop before the next `yield`, unless these are the rows that `apply` received.
+   */
   range(from: Uint8Array, below?: Uint8Array): Iterable<Row>;
   /**
-   * Whether many or large rows were read since this was last true. It differs
-   * between learners, so it may decide only whether to `yield`.
+   * Returns true if many or large rows were read since it last returned true. The result differs between learners, so
+   * use it only to decide whether to `yield`.
    */
   isTimeToPause?(): boolean;
 }
@@ -31,19 +34,23 @@ export interface WritableRows extends ReadableRows {
 }
 
 export const KEY_BYTES_MAX = 1_900;
-/** A learner that copies a row holds all of it in memory. Not a setting: all learners must refuse the same rows (R11). */
+/**
+ * Maximum size of a row's value, which a learner holds in memory while it copies the row. This is not a setting,
+ * because all learners must refuse the same rows (R11).
+ */
 export const ROW_VALUE_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface StateMachine {
-  /** The newest version of commands that it understands, from 1. Raise it with every new kind of command. Default 1. */
+  /** The newest command version that this machine understands. Raise it with every new kind of command. Default 1. */
   readonly version?: number;
 
   /**
-   * Turns what a client sent into the command that enters the log, at the learner that was asked. Everything that must not differ between
-   * learners is settled here: limits that are settings, random ids, the time. Throws INVALID_ARGUMENT for a command that it does not
-   * understand, so that the log never holds one.
+   * Turns a client's input into the command that enters the log. It runs only at the learner that received the request,
+   * so this is the place to fix everything that could differ between learners: configurable limits, random ids, the
+   * time. Throw INVALID_ARGUMENT for input that the machine does not understand, so that it never enters the log.
    *
-   * `version`: what all learners understand. It rises while they are updated one by one; until then, newer commands are refused here.
+   * `version` is the newest command version that all learners understand. During a rolling upgrade it rises only once
+   * all are upgraded; until then, refuse newer commands here.
    */
   check(command: Uint8Array, version: number): Uint8Array;
 
@@ -56,24 +63,24 @@ export interface StateMachine {
    */
   apply(command: Uint8Array, rows: WritableRows): Uint8Array | Generator<void, Uint8Array>;
 
-  /** Answers a question about the rows, and changes nothing. Throws INVALID_ARGUMENT for a question that it does not understand. */
+  /** Answers a read-only query about the rows. Throws INVALID_ARGUMENT for a query that it does not understand. */
   read(question: Uint8Array, rows: ReadableRows): Uint8Array;
 }
 
-/** A copy of the bytes that a state machine gave: it may use its array again. Throws as `requireBytes`. */
+/** Copies bytes that a state machine returned, because the machine may reuse its array. Throws like `requireBytes`. */
 export function bytesOfMachine(given: unknown, what: string): Uint8Array {
   requireBytes(given, what);
   return briefCopy(given);
 }
 
-/** Throws if a state machine gave something else, such as the promise of an `async` method, which no log can wait for. */
+/** Throws if a state machine returned anything but bytes, such as the promise of an `async` method. */
 export function requireBytes(given: unknown, what: string): asserts given is Uint8Array {
   if (given instanceof Uint8Array) return;
   const isPromise = given instanceof Promise;
-  // Nobody else hears it if that promise is rejected.
+  // Nothing awaits this promise, so its rejection would be unhandled.
   if (isPromise) given.catch(() => undefined);
   throw new TypeError(`${what} is ${isPromise ? 'a promise' : typeof given}, not a Uint8Array`);
 }
 
-/** The state machine of a log, undefined for a log without one. It must be the same at all learners. */
+/** Returns the state machine of a log, or undefined if it has none. All learners must use the same mapping. */
 export type MachineOf = (log: string) => StateMachine | undefined;

@@ -1,17 +1,20 @@
 /**
- * The stores of a cluster, beside the one that it always has: a state machine, so that all learners serve the same ones.
+ * The list of a cluster's stores other than the default store. It is a state machine, so that all learners serve the
+ * same stores.
  *
- *   {"create":"orders","quota":1073741824}    a new store, empty
- *   {"create":"tests","port":10}              the same, at the port of a deleted one
- *   {"create":"shop","owner":"ann"}           the same, private; "ca" gives it an authority of its own
- *   {"set":"orders","keepRevisions":1000}     its limits; those that are not named are the settings of the learners
- *   {"delete":"orders"}                       its keys are gone for good
+ *   {"create":"orders","quota":1073741824}    creates an empty store
+ *   {"create":"tests","port":10}              the same, reusing the port offset of a deleted store
+ *   {"create":"shop","owner":"ann"}           the same, but private; "ca" gives it its own certificate authority
+ *   {"set":"orders","keepRevisions":1000}     sets its limits; omitted ones fall back to the learners' settings
+ *   {"delete":"orders"}                       permanently deletes the store and its keys
  *
- * Each command may name the state that its sender saw (`seen.ts`). The machine also takes the commands of `cluster-facts.ts`.
+ * Each command may name the state that its sender saw (`seen.ts`). The machine also accepts the commands of
+ * `cluster-facts.ts`.
  *
- * A store has a number, which names its log and is never used again. Its port follows from that number, so old clients reach no new store
- * by accident. A store with the name or the port of a deleted one begins above the revisions of that one: clients that watched the old store
- * hear so, instead of waiting for revisions that were long ago.
+ * Each store has a number, which names its log and is never reused. Its port is derived from that number, so clients of
+ * a deleted store do not reach a new one by accident. A store that reuses the name or the port of a deleted one starts
+ * above that store's revisions. Clients that watched the old store then get an error, instead of waiting for the new
+ * store to reach their revision.
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
@@ -22,7 +25,7 @@ import { countWith, lateness, seenIn } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 
-/** No state machine of a user has a dot in its name. */
+/** The prefix of every store's log. It cannot collide with a user's state machine, whose name has no dot. */
 export const STORE_LOG_PREFIX = `${RESERVED_LOG_PREFIX}machine.store.`;
 
 export function isStoreLog(log: string): boolean {
@@ -32,25 +35,28 @@ export function isStoreLog(log: string): boolean {
 /** The store that every cluster has. It cannot be deleted, and the settings of the learners are its limits. */
 export const DEFAULT_STORE: StoreEntry = { name: 'default', number: 1, port: 0, from: 1 };
 
-/** The longest time for which earlier revisions can be kept: a year. Milliseconds. */
+/** The longest time for which earlier revisions can be kept: a year, in milliseconds. */
 export const KEEP_MS_MAX = 365 * 24 * 3_600_000;
 
-/** What a store may have, where that is not for the settings of the learners to say. */
+/** Limits of one store that override the learners' settings. */
 export interface StoreLimits {
-  /** Bytes of keys and values. */
+  /** Maximum bytes of keys and values. */
   readonly quota?: number | undefined;
-  /** How long earlier revisions can be read. Milliseconds. */
+  /** How long earlier revisions stay readable, in milliseconds. */
   readonly keepMs?: number | undefined;
   readonly keepRevisions?: number | undefined;
-  /** Writes a second at each learner. */
+  /** Maximum writes per second at each learner. */
   readonly rate?: number | undefined;
 }
 
-/** What makes a store private. */
+/** A store is private if either of these fields is set. */
 export interface StorePrivacy {
-  /** The user who has the role root from the beginning. Login cannot be switched off. */
+  /** The user who has the role root from the start. A store with an owner cannot have authentication disabled. */
   readonly owner?: string | undefined;
-  /** The authorities of the store's clients, in PEM. `set` replaces them if it names any. */
+  /**
+   * The certificate authorities of the store's clients, in PEM. A `set` command replaces them only if it has this
+   * field.
+   */
   readonly ca?: string | undefined;
 }
 
@@ -61,18 +67,21 @@ export function isPrivate({ owner, ca }: StorePrivacy): boolean {
 export interface StoreEntry extends StoreLimits, StorePrivacy {
   readonly name: string;
   readonly number: number;
-  /** How far its port is above that of the default store, at every learner. */
+  /** The offset of the store's port from the default store's port, at every learner. */
   readonly port: number;
-  /** Its first revision. */
+  /** The store's first revision. */
   readonly from: number;
-  /** The count of changes when it was created, or its limits were set. */
+  /** The machine's change counter (`seen.ts`) when the store was created or its limits were last set. */
   readonly changed?: number | undefined;
 }
 
 /**
- * Settled by the learner that proposes the command: `used`, the last number that a store may have had, where that is not the last one known
- * here; `revision`, beyond which the store did not get. A command without `version` gives a new store the lowest free port, and keeps no name
- * of a deleted one.
+ * The learner that proposes a command fills in two fields. `used` is the highest number that a store may have had, if
+ * that exceeds the last one that this machine knows. `revision` is an upper bound on the revisions of the deleted
+ * store.
+ *
+ * Stored commands without `version` follow older rules: a new store gets the lowest free port, and the name of a
+ * deleted store is not recorded.
  */
 export type StoresCommand = Seen & { readonly version?: number } & (
     | ({ readonly create: string; readonly used?: number; readonly port?: number } & StoreLimits & StorePrivacy)
@@ -82,46 +91,59 @@ export type StoresCommand = Seen & { readonly version?: number } & (
 
 export type StoresResult = { readonly store: StoreEntry } | { readonly refused: string } | Late;
 
-/** The answer to the only question, {}. `last`: the greatest number that a store ever had. */
+/** The response to the machine's only query, {}. `last` is the greatest number that a store ever had. */
 export interface StoresList extends ClusterFacts {
   readonly stores: readonly StoreEntry[];
   readonly last: number;
-  /** For "seen". */
+  /** The machine's change counter, which a client passes as "seen" in its next command. */
   readonly changes: number;
 }
 
-/** Between the ports of two stores, so that learners on one host can have adjacent ones. */
+/**
+ * The distance between the ports of consecutive stores. It leaves room for learners on one host to use adjacent ports.
+ */
 export const PORT_STEP = 10;
-/** The ports of etcd's usual members are 20,000 apart. */
+/** The largest port offset. The members of a local etcd cluster conventionally use ports 20,000 apart. */
 export const PORT_OFFSET_MAX = 20_000 - PORT_STEP;
 export const STORES_VERSION = 4;
 const STORES_MAX = 1_000;
 const NO_PORT = 'every port was used before: name that of a deleted store whose clients are gone, with --port-offset';
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
-/** As the name in a certificate of the cluster. */
+/** An owner's name follows the same rule as a name in one of the cluster's certificates. */
 const OWNER = /^[A-Za-z0-9._-]{1,48}$/;
-/** The list of all stores must fit into one message. Two authorities with RSA keys of 4,096 bits fit. */
+/**
+ * Maximum length of a store's "ca", so that the list of all stores fits into one message. It has room for two
+ * certificates with 4,096-bit RSA keys.
+ */
 const CA_LENGTH_MAX = 3_900;
 export const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions', 'rate'] as const;
 
-/** What is kept of deleted stores and earlier commands, under a key that is no name. */
+/**
+ * What the machine remembers of deleted stores and earlier commands. It is stored under `PAST_KEY`, which is no store's
+ * name.
+ */
 interface Past {
-  /** The greatest number of a store. */
+  /** The greatest number that a store ever had. */
   readonly last: number;
-  /** No deleted store had a greater revision: of those whose names are not kept, and of the others. */
+  /**
+   * Upper bounds on the revisions of deleted stores: `revision` for those whose names were not recorded, `named` for
+   * the rest.
+   */
   readonly revision: number;
   readonly named?: number;
-  /** The count of changes, and what it was when a store was last deleted. */
+  /**
+   * `changes` is the machine's change counter (`seen.ts`), and `deleted` is its value when a store was last deleted.
+   */
   readonly changes?: number | undefined;
   readonly deleted?: number | undefined;
 }
 const PAST_KEY = encodeText('~');
 
-/** Of the row with the revision beyond which no deleted store of this name got. */
+/** The key of the row that holds the highest revision that any deleted store of this name reached. */
 const deletedKey = (name: string): Uint8Array => encodeText(`~${name}`);
 
 export const stores: StateMachine = {
-  // Version 5 adds the facts about the cluster. Commands for stores still name STORES_VERSION.
+  // Version 5 adds the commands of `cluster-facts.ts`. Commands for stores still carry STORES_VERSION.
   version: 5,
 
   check(bytes) {
@@ -178,7 +200,8 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const { create: name, used = 0 } = command;
   if (name === DEFAULT_STORE.name || entryIn(rows, name) !== undefined)
     return { refused: `there is a store "${name}" already` };
-  // Any deleted store may have had this name.
+  // Refuse if any store was deleted since the sender read the list. It may have had this name, and a delayed "create"
+  // must not bring it back.
   const late = lateness(command, past.deleted, 'a store was deleted');
   if (late !== undefined) return late;
   const names = new Map([...entriesIn(rows)].map((each) => [each.port, each.name]));
@@ -198,7 +221,9 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   return write(rows, { name, number, port, from, ...limitsOf(command), owner, ca, changed: past.changes });
 }
 
-/** That of the store with this number, unless another was named. No store with a lower number can have had it. */
+/**
+ * Returns the default port offset of the store with this number. No store with a lower number can have had that offset.
+ */
 export function portOf(number: number): number {
   return (number - DEFAULT_STORE.number) * PORT_STEP;
 }
@@ -209,7 +234,10 @@ export function lowestFreePort(taken: Pick<ReadonlySet<number>, 'has'>): number 
   return port;
 }
 
-/** `names`: of the present stores, by their ports. */
+/**
+ * Returns why a new store cannot have this port offset, or undefined if it can. `names` maps offsets to existing
+ * stores.
+ */
 function whyNotAt(port: number, unused: number, names: ReadonlyMap<number, string>): string | undefined {
   const [owner, most] = [names.get(port), Math.min(unused, PORT_OFFSET_MAX)];
   if (owner !== undefined) return `store "${owner}" has the port offset ${port}`;

@@ -1,17 +1,18 @@
 /**
- * A short checksum that tells apart two values sent under the same number. Checksums are stored on disk and sent to proposers: another
- * function needs new formats for both, or true retries would be refused.
+ * A short checksum that tells apart two values sent under the same sequence number. Checksums are stored on disk and
+ * sent to proposers, so changing the function needs new formats for both; otherwise genuine retries would be refused.
  */
 
-/** Stands for the checksum of a value that an older version saved. */
+/** Means that no checksum was recorded, as for values that an older version saved. */
 export const NO_SUM = 0;
 
 export const SUM_BYTES = 4;
 const FINAL_ROUNDS = 3;
 
 /**
- * HalfSipHash-1-3 (Aumasson and Bernstein) with a key of zeros: 32 bits, but never `NO_SUM`. Two values have the same checksum about once
- * in 2^32, however similar they are, unless somebody searched for them. Nothing that is chosen or applied depends on it.
+ * Returns the 32-bit HalfSipHash-1-3 (Aumasson and Bernstein) under a key of zeros, but never `NO_SUM`. Two values
+ * collide with a probability of about 2^−32, unless they were crafted to. The checksum has no influence on what is
+ * chosen or applied.
  */
 export function sumOf(value: Uint8Array): number {
   const words = value.length >>> 2;
@@ -19,7 +20,8 @@ export function sumOf(value: Uint8Array): number {
   let v1 = 0;
   let v2 = 0x6c796765;
   let v3 = 0x74656462;
-  // One round for each word, one for the rest and the length, and the final ones. In one loop, so that the state stays in registers.
+  // One loop runs all rounds, so that the state stays in registers: one for each whole word, one for the remaining
+  // bytes and the length, and the finalization rounds.
   for (let round = 0; round <= words + FINAL_ROUNDS; round++) {
     let word = 0;
     if (round < words) word = wordAt(value, 4 * round);
@@ -49,7 +51,7 @@ function wordAt(value: Uint8Array, at: number): number {
   );
 }
 
-/** The bytes behind the last whole word, and the lowest byte of the length. */
+/** Packs the bytes after the last whole word, and the lowest byte of the length, into one word. */
 function lastWord(value: Uint8Array): number {
   let word = value.length << 24;
   for (let at = value.length & ~3; at < value.length; at++) word |= (value[at] as number) << (8 * (at & 3));

@@ -1,14 +1,17 @@
 /** The sequence numbers of a session that took effect, ascending, each with its slot and the checksum of its value. */
 import { partitionPoint } from '../base/search.ts';
 
-/** A place has three cells: number, slot and checksum. */
+/** Each element takes three array cells: sequence number, slot and checksum. */
 const CELLS = 3;
-/** Larger windows are kept off the heap: the full ones of one log would fill a small heap. Small ones are cheaper inside. */
+/**
+ * Windows with a larger capacity use a typed array, outside the JavaScript heap, because the full windows of one log
+ * could exhaust a small heap. For small windows a plain array is cheaper.
+ */
 const HEAP_CAPACITY_MAX = 32;
 
 export class Window {
   #cells: number[] | Float64Array = [];
-  /** The places in use are those from `#from` up to `#end`. */
+  /** The elements in use are those from `#from` up to `#end`. */
   #from = 0;
   #end = 0;
 
@@ -16,12 +19,12 @@ export class Window {
     return this.#end - this.#from;
   }
 
-  /** Memory of its places, free ones included. */
+  /** Bytes allocated for the elements, including unused capacity. */
   get bytes(): number {
     return 8 * this.#cells.length;
   }
 
-  /** `at`: a position from 0 up to `size`, here and below. */
+  /** In this and the following accessors, `at` is a position from 0 to `size` − 1. */
   sequenceAt(at: number): number {
     return this.#cells[CELLS * (this.#from + at)] ?? 0;
   }
@@ -38,13 +41,13 @@ export class Window {
     this.#cells[CELLS * (this.#from + at) + 2] = sum;
   }
 
-  /** The position of a number; undefined if it is not here. */
+  /** Returns the position of a sequence number, or undefined if it is not in the window. */
   find(sequence: number): number | undefined {
     const at = this.#placeOf(sequence);
     return at < this.size && this.sequenceAt(at) === sequence ? at : undefined;
   }
 
-  /** Adds a number that is not here. */
+  /** Inserts a sequence number that is not yet in the window. */
   add(sequence: number, slot: number, sum: number): void {
     const { length } = this.#cells;
     if (CELLS * this.#end === length) this.resize(Math.max(length / CELLS, this.size + (this.size >> 1) + 1));
@@ -58,8 +61,8 @@ export class Window {
   }
 
   /**
-   * Removes this many of the lowest numbers. Frees the memory if little of it was needed even before: a busy stream
-   * empties its window again and again, and fills it at once.
+   * Removes the `count` lowest sequence numbers. The array shrinks only if it was mostly unused before the removal,
+   * because a busy stream empties its window often and refills it at once.
    */
   drop(count: number): void {
     const isRoomy = this.#cells.length > CELLS * 4 * (this.size + 1);
@@ -68,7 +71,7 @@ export class Window {
     if (isRoomy) this.resize(2 * this.size);
   }
 
-  /** Makes room for exactly this many numbers, which is at least `size`. */
+  /** Sets the capacity to exactly this many elements, which must be at least `size`. */
   resize(capacity: number): void {
     const [old, first, count] = [this.#cells, CELLS * this.#from, CELLS * this.size];
     const length = CELLS * capacity;
@@ -80,7 +83,10 @@ export class Window {
     this.#from = 0;
   }
 
-  /** The position of a number, or where it belongs. Numbers mostly come in order, so the end is looked at first. */
+  /**
+   * Returns the position at which a sequence number is or would be inserted. Numbers mostly arrive in order, so the end
+   * is checked first.
+   */
   #placeOf(sequence: number): number {
     const length = this.size;
     if (length === 0 || sequence > this.sequenceAt(length - 1)) return length;

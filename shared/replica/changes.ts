@@ -1,17 +1,17 @@
-/** Changes of rows that are only in memory, in the order of their keys. */
+/** An in-memory set of row writes and deletions, sorted by key. */
 import { compareBytes } from '../base/batch.ts';
 import { BTree } from '../base/btree.ts';
 import { briefPart, textOfBytes } from '../base/bytes.ts';
 import type { Row } from '../machine/state-machine.ts';
 import type { Change } from './disk.ts';
 
-/** What a change needs in memory beyond its key and value, roughly. */
+/** Approximate bytes of memory that a change takes in addition to its key and value. */
 const CHANGE_BYTES = 300;
 
 export class Changes {
-  /** An estimate of their memory. */
+  /** Estimated bytes of memory of all changes. */
   bytes = 0;
-  /** The latest change of each row, by its key with one character for each byte. */
+  /** The latest change of each row. The tree's key is the row's key as a string, with one character for each byte. */
   #tree = new BTree<string, Change>(undefined, (a, b) => (a < b ? -1 : a === b ? 0 : 1));
 
   get size(): number {
@@ -34,19 +34,19 @@ export class Changes {
     this.#tree.set(text, change);
   }
 
-  /** The changes as they are now. This takes constant time, because the tree copies its nodes when they are written. */
+  /** Returns a snapshot of the changes. This takes constant time, because the tree is copy-on-write. */
   clone(): Changes {
     const clone = new Changes();
     clone.#tree = this.#tree.clone();
     return clone;
   }
 
-  /** The greatest key up to this one that is written or removed. */
+  /** Returns the greatest changed key that is at most `to`, whether its row was written or deleted. */
   lastKey(to: Uint8Array): Uint8Array | undefined {
     return this.#tree.getPairOrNextLower(textOfBytes(to))?.[1].key;
   }
 
-  /** Applies the changes to the rows with from ≤ key < below. Nothing may be `put` before the loop has ended. */
+  /** Merges the changes with from ≤ key < below into the sorted `rows`. Do not call `put` during the iteration. */
   *over(rows: Iterable<Row>, from: Uint8Array, below: Uint8Array): Iterable<Row> {
     const changes = this.#tree.entries(textOfBytes(from));
     const end = textOfBytes(below);
@@ -56,7 +56,8 @@ export class Changes {
     };
     let change = next();
     for (let row of rows) {
-      // The value of the row is lent, and the caller may read others while it gets the changes that come first.
+      // Copy the value first. It is valid only until the next disk read, and the caller may read other rows while it
+      // handles the changes that sort before this row.
       if (change !== undefined && compareBytes(change.key, row.key) < 0)
         row = { key: row.key, value: briefPart(row.value, 0, row.value.length) };
       let order = 1;

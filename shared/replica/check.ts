@@ -1,4 +1,4 @@
-/** Reads a whole log from the disk, to find damage before somebody needs the data (R16). */
+/** Reads a whole log from the disk, to find corruption before a client needs the data (R16). */
 import { after } from '../base/bytes.ts';
 import { Contents, LogSnapshot } from './contents.ts';
 import { asDamage, Damage, ReplicaDamage } from './damage.ts';
@@ -6,10 +6,13 @@ import { keys } from './keys.ts';
 import { DAMAGED } from './rows.ts';
 import type { LogContext, StoredLog } from './stored-log.ts';
 
-/** The check pauses after this many bytes. */
+/** The check yields after this many bytes. */
 export const CHECKED_AT_ONCE = 256 * 1024;
 
-/** Damage stops the log. If it has only cost old entries, the check begins again above them. */
+/**
+ * Checks one log, and stops it if it is damaged. If the log can drop the damaged old entries instead, the check
+ * restarts above them.
+ */
 export function* checkLog(log: StoredLog, context: LogContext): Generator<void, void> {
   for (let first = -1; first < log.progress.first && log.stopped?.isDamaged !== true;) {
     first = log.progress.first;
@@ -20,7 +23,7 @@ export function* checkLog(log: StoredLog, context: LogContext): Generator<void, 
         start = yield* checkSnapshot(log, context, start);
       } catch (error) {
         damage = error instanceof ReplicaDamage ? error : asDamage(log.progress.name, error);
-        // Entries are dropped only if all that follows them is sound, so the check goes on behind them.
+        // Continue after a damaged batch: old entries may be dropped only if all the rows after them are intact.
         const below = damage instanceof Damage ? damage.below : Infinity;
         start = below === Infinity ? undefined : keys.batch(log.progress.number, below);
       }
@@ -31,8 +34,9 @@ export function* checkLog(log: StoredLog, context: LogContext): Generator<void, 
 }
 
 /**
- * If its snapshot is filling the disk, it returns the key at which to go on with a new one. From such a `start` on, only checksums are
- * looked at: a missing row shows only if all rows are of one moment.
+ * Checks the rows in one snapshot. If the open snapshot is about to fill the disk, returns the key at which to resume
+ * with a new one. A resumed check (`start`) verifies only checksums, because missing rows can be detected only within a
+ * single snapshot.
  */
 function* checkSnapshot(
   log: StoredLog,

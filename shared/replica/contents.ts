@@ -1,4 +1,7 @@
-/** The rows that make up a log at one moment, and the check that none of them is missing. Copies and the scan for damage share both. */
+/**
+ * A snapshot of a log's rows, and the check that none is missing. Both copying a log and scanning it for damage use
+ * them.
+ */
 import { compareBytes } from '../base/batch.ts';
 import { RowSum, STORE_SUM } from '../machine/row-sum.ts';
 import { Damage, damagedRow, ROWS_DIFFER } from './damage.ts';
@@ -14,7 +17,9 @@ import { DAMAGED } from './rows.ts';
 import type { CheckedRow, Rows, RowView } from './rows.ts';
 import { divideStoreRows } from './store-rows.ts';
 
-/** A log as it was at one moment, whatever is applied later. Close `disk` soon. */
+/**
+ * A log's rows at one moment, unaffected by later entries. Close `disk` soon, because the file grows while it is open.
+ */
 export class LogSnapshot {
   readonly progress: Progress;
   readonly disk: DiskSnapshot;
@@ -30,7 +35,9 @@ export class LogSnapshot {
     ({ view: this.#view, disk: this.disk } = rows.snapshot());
   }
 
-  /** Its rows from the key `start` on, in order and without what was dropped. Throws `Damage` at a row that is not intact. */
+  /**
+   * Iterates over the log's rows from the key `start` on, skipping dropped entries. Throws `Damage` at a corrupt row.
+   */
   *rows(withState = true, start: Uint8Array = keys.identity()): Generator<CheckedRow, void> {
     const { name, number, next, sum } = this.progress;
     const spans: KeySpan[] = [
@@ -49,16 +56,20 @@ export class LogSnapshot {
           const { below } = entryDamage(this.#view, this.progress, numberInKey(row.key), '');
           throw new Damage(name, `has a damaged row: ${describeRow(row.key)}`, undefined, below);
         }
-        // An earlier checkpoint only serves to compare learners that are behind, and a log is whole without it.
+        // Skip a corrupt checkpoint unless it is the last one. Earlier ones serve only to compare digests with lagging
+        // learners.
         else if (kind !== KINDS.checkpoint || compareBytes(row.key, this.#lastCheckpoint) >= 0)
           throw damagedRow(name, row.key);
       }
   }
 }
 
-/** Takes the rows of a log in the order of their keys. Its methods throw `Damage` if a row is missing, or does not belong there. */
+/**
+ * Checks that a log's rows are complete. Add them in key order. The methods throw `Damage` for a missing or foreign
+ * row.
+ */
 export class Contents {
-  /** Bytes of all entries. */
+  /** Total bytes of the batch rows added so far. */
   bytes = 0;
   readonly #log: Progress;
   readonly #lastCheckpoint: Uint8Array;
@@ -80,7 +91,8 @@ export class Contents {
   add({ key, value, checksum }: CheckedRow): void {
     const [kind = 0] = key;
     const { name, first, sum } = this.#log;
-    // A key that has changed on disk keeps its place, and the sum would not show a key that is there twice.
+    // A key that was corrupted on disk keeps its position in the tree, so it shows up here as out of order or repeated.
+    // The row sum would not reveal a repeated key.
     if (this.#lastKey !== undefined && compareBytes(this.#lastKey, key) >= 0)
       throw new Damage(name, `has rows (${nameOfKind(kind)}) twice, or out of order`);
     this.#lastKey = key;
@@ -98,7 +110,7 @@ export class Contents {
     } else throw new Damage(name, `has a row of kind ${kind} that does not belong to it`);
   }
 
-  /** Call it after the last row. */
+  /** Checks that nothing is missing. Call this after the last row. */
   finish(withState = true): void {
     const { name, first, next, sessions, sum } = this.#log;
     if (first < next && this.#next !== next)

@@ -1,6 +1,6 @@
 /**
- * Copies of whole logs between replicas. The replica that takes one keeps its rows under a new number, where nobody reads them, until
- * all are there and their digest is right. Then they become the log at once.
+ * Copies whole logs between replicas. The receiving replica writes the rows under a new log number, where no reader
+ * sees them. Once all have arrived and their digest matches, they replace the log atomically.
  */
 import { bytesEqual } from '../base/batch.ts';
 import { copyOf, joined, partOf } from '../base/bytes.ts';
@@ -16,28 +16,31 @@ import type { Progress } from './progress.ts';
 import { StoredLog } from './stored-log.ts';
 import type { LogContext } from './stored-log.ts';
 
-/** The layout of the rows in a copy or a backup. Each layout includes the earlier ones. */
+/** The version of the row layout in a copy or a backup. Each version includes the earlier ones. */
 export const COPY_LAYOUT = 3;
 
-/** A message has a limit on its fields, so a part has at most this many rows, however short they are. */
+/** Maximum rows in one part, however short they are, because the number of fields in a message is limited. */
 const PART_ROWS_MAX = 10_000;
 
 export interface CopyHeader {
   readonly log: string;
-  /** The copy holds the state after all slots below. */
+  /** The copy holds the state after applying all slots below this one. */
   readonly next: number;
-  /** It covers all entries and outcomes, the sessions and the rows at `next`. It is empty if the rows were changed on their way. */
+  /**
+   * The digest of all entries and outcomes, the sessions and the rows at `next`. It is empty, and not verified, if the
+   * rows were deliberately rewritten on their way.
+   */
   readonly digest: Uint8Array;
 }
 
-/** A row of a log. Its key lacks the kind, and the number that the log has in its replica. */
+/** A row in a copy. Its key omits the prefix, which is the row's kind and the log's number in the source replica. */
 export interface CopiedRow extends Row {
   readonly kind: number;
-  /** The value goes on in the next row. */
+  /** True if the value continues in the next row. */
   readonly more: boolean;
 }
 
-/** A copy that is being given. Close it soon. */
+/** The sending side of a copy. Close it soon, because it holds a disk snapshot. */
 export class CopyOut {
   readonly header: CopyHeader;
   readonly #log: StoredLog;
@@ -49,7 +52,10 @@ export class CopyOut {
     this.#snapshot = new LogSnapshot(rows, log.progress, checkpoints.slots);
   }
 
-  /** The progress comes first. Damage is handled as in any other read of the log. */
+  /**
+   * Iterates over the log's rows, beginning with its progress row. A corrupt row is handled as in any other read of the
+   * log.
+   */
   *rows(): Generator<CopiedRow, void> {
     yield { kind: KINDS.progress, key: new Uint8Array(0), value: encodeProgress(this.#snapshot.progress), more: false };
     try {
@@ -60,7 +66,7 @@ export class CopyOut {
     }
   }
 
-  /** See `DiskSnapshot`. */
+  /** Whether the open snapshot is about to fill the disk; see `DiskSnapshot`. */
   isTooCostly(): boolean {
     return this.#snapshot.disk.isTooCostly();
   }
@@ -84,19 +90,22 @@ export function* inParts(rows: Iterable<CopiedRow>, bytes: number): Iterable<Cop
   if (part.length > 0) yield part;
 }
 
-/** A copy that is being taken. Its methods throw DATA_LOSS if it is not whole and right. `Replica.adopt` or `abandon` ends it. */
+/**
+ * The receiving side of a copy. Its methods throw DATA_LOSS if the copy is incomplete or corrupt. Finish it with
+ * `Replica.adopt` or `Replica.abandon`.
+ */
 export class CopyIn {
   readonly header: CopyHeader;
   /** The number that the log gets in this replica. */
   readonly number: number;
-  /** The copy, once `verify` has found it right. */
+  /** The copied log, set once `verify` has succeeded. */
   log: StoredLog | undefined;
   isAdopted = false;
   readonly #context: LogContext;
-  /** The log here, if the copy must have the same history. */
+  /** The progress of the local log, if the copy's checkpoints must match those of that log. */
   readonly #sameAs: Progress | undefined;
   #checked: { readonly progress: Progress; readonly contents: Contents } | undefined;
-  /** The pieces of the value that is arriving. */
+  /** The pieces received so far of a value that is split over several rows. */
   readonly #pieces: Uint8Array[] = [];
 
   constructor(header: CopyHeader, number: number, context: LogContext, sameAs: Progress | undefined) {
@@ -106,11 +115,11 @@ export class CopyIn {
     this.#sameAs = sameAs;
   }
 
-  /** Writes rows, which the replica's next save brings to the disk. */
+  /** Writes received rows. They reach the disk with the replica's next save. */
   add(rows: readonly CopiedRow[]): void {
     this.#context.saver.assertSound();
     for (const row of rows)
-      // A view of a piece would keep its whole message in memory.
+      // Copy the piece, because a view would keep its whole message in memory.
       if (row.more) this.#pieces.push(copyOf(row.value));
       else
         this.#addWhole(
@@ -118,12 +127,13 @@ export class CopyIn {
         );
   }
 
-  /** Call it after the last rows. It pauses while a large session table is loaded. */
+  /** Checks the copy's completeness and digest, after the last `add`. Yields while it loads a large session table. */
   *verify(): Generator<void, StoredLog> {
     const { progress, contents } = this.#requireProgress();
     this.#check(() => contents.finish());
     progress.bytes = contents.bytes;
-    // What goes wrong with the copy must not be reported as a fault of the log that is here.
+    // Suppress events until the copy is adopted, so that a fault in the copy is not reported as a fault of the local
+    // log.
     const log = new StoredLog(progress, {
       ...this.#context,
       emit: (event) => this.isAdopted && this.#context.emit(event),
@@ -162,7 +172,10 @@ export class CopyIn {
     return this.#checked;
   }
 
-  /** Nobody knows which of two histories is right, so neither may take the place of the other (R11). */
+  /**
+   * R11: refuse a copy whose checkpoint differs from the local one. Which history is right is unknown, so neither may
+   * replace the other.
+   */
   #requireSameHistory(rest: Uint8Array, digest: Uint8Array): void {
     const own = this.#sameAs && this.#context.rows.get(keys.content(KINDS.checkpoint, this.#sameAs.number, rest));
     if (own?.length === digest.length && !bytesEqual(own, digest))
@@ -180,7 +193,10 @@ export class CopyIn {
     }
   }
 
-  /** The giver has not noticed its damage. It may still serve the log, which therefore must not count as lost. */
+  /**
+   * Builds the error for a bad copy. The sender has not noticed the damage and may still serve the log, so the log must
+   * not count as lost.
+   */
   #fault(what: string): SynodError {
     return new SynodError('DATA_LOSS', `the copy of log "${this.header.log}" ${what}`);
   }

@@ -1,25 +1,25 @@
-/** What is wrong with a log at a learner, for the learner and for people. */
+/** The errors for a log that is damaged, stopped, trimmed or ended at a learner. */
 import { messageOf, SynodError } from '../base/errors.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import { describeRow } from './keys.ts';
 import type { Stopped } from './types.ts';
 
-/** What it means for other logs if one of these is stopped. */
+/** The end of the error message for system logs, whose stop also affects other logs. */
 const CONSEQUENCES = new Map([
   [STORES_LOG, 'but created stores may not be served here'],
   [RETENTION_LOG, 'and other logs go on, but none is trimmed or ended here, so the disk fills'],
 ]);
 
-/** Stored data of a log is missing or was changed. The log stops at this learner, and no other log does. */
+/** Stored data of one log is missing or corrupt. That log stops at this learner, and the others continue. */
 export class Damage extends Error {
   override readonly name = 'Damage';
-  /** All slots below can be read. Undefined: all that are applied. */
+  /** All slots below this one can still be read. If undefined, all applied slots can. */
   readonly slot: number | undefined;
-  /** Only entries below this slot are affected. Infinity: other rows may be. */
+  /** The damage affects only entries below this slot. Infinity if it may affect other kinds of rows. */
   readonly below: number;
   readonly what: string;
 
-  /** `what`: for example `has no batch for slot 7`. */
+  /** `what` completes the sentence "log X …", for example "has no batch for slot 7". */
   constructor(log: string, what: string, slot?: number, below = Infinity) {
     super(
       `log "${log}" of the learner's replica ${what}. The learner copies the log anew, as soon as another learner has it whole. If none has, see docs/run/alerts.md#synodlogstopped`,
@@ -30,17 +30,22 @@ export class Damage extends Error {
   }
 }
 
-/** Rows with right checksums that cannot be read, for whatever reason, are damaged too. */
+/** Wraps any error in a `Damage`: a row that cannot be decoded counts as damaged, even if its checksum is right. */
 export function asDamage(log: string, error: unknown): Damage {
   return error instanceof Damage ? error : new Damage(log, `cannot be read: ${messageOf(error)}`);
 }
 
-/** A command or a store needs more memory or space than this learner has. Its log stops, although nothing is wrong with it. */
+/**
+ * A command or a store needs more memory or disk space than this learner has. The log stops, although its data is
+ * intact.
+ */
 export class TooLarge extends Error {
   override readonly name = 'TooLarge';
 }
 
-/** `indexBytes` is what the index of the store takes, and `lackingBytes` is by how much the indexes of all stores exceed their share. */
+/**
+ * `indexBytes` is the size of the store's index, and `lackingBytes` is how far all indexes together exceed their limit.
+ */
 export function indexTooLarge(indexBytes: number, lackingBytes: number): TooLarge {
   const [needed, lacking] = [indexBytes, lackingBytes].map((bytes) => Math.ceil(bytes / 1024 / 1024));
   return new TooLarge(
@@ -55,9 +60,9 @@ export function damagedRow(log: string, key: Uint8Array): Damage {
   return new Damage(log, `has a damaged row: ${describeRow(key)}`);
 }
 
-/** The rows of all logs may be damaged, not only single values. The replica has failed, and its owner must end the process. */
+/** Damage to the database file itself, which may affect any log. The replica has failed, and the process must end. */
 export class ReplicaDamage extends SynodError {
-  /** `what`: for example `data.mdb was cut off`. */
+  /** `what` describes the damage, for example "data.mdb was cut off". */
   constructor(folder: string, what: string, cause?: unknown) {
     super(
       'DATA_LOSS',
@@ -70,12 +75,12 @@ export class ReplicaDamage extends SynodError {
 }
 
 /**
- * The error for a caller that needs more of a log than there is at a learner where the log is stopped. UNAVAILABLE for damage: other learners
- * have what is missing.
+ * Builds the error for a request that a stopped log cannot serve. For damage the code is UNAVAILABLE, because another
+ * learner can serve the request.
  */
 export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped): SynodError {
   if (isEnded === true) return endedError(log);
-  // The check of the disk stops a log at its end, wherever the damage is.
+  // The disk check stops a log at its last slot, so the damaged slot may be anywhere below the stop.
   const below = `what stands below can still be read${isDamaged === true ? ', up to the first damaged slot' : ''} (synodctl log --local)`;
   const readable = log.startsWith(MACHINE_LOG_PREFIX) ? 'reads of its state can fail' : below;
   const others = CONSEQUENCES.get(log) ?? 'and other logs go on';
@@ -100,7 +105,10 @@ export function droppedError(log: string, from: number, first: number): SynodErr
   ).because('values-dropped');
 }
 
-/** Whether a new reason for a stop replaces the earlier one: it concerns a lower slot, or it is damage, which may have caused the other. */
+/**
+ * Whether a new reason for stopping a log replaces the recorded one. It does if it concerns a lower slot, or if it is
+ * damage at the same slot, which may have caused the earlier stop.
+ */
 export function supersedes({ slot, isDamaged }: Pick<Stopped, 'slot' | 'isDamaged'>, before: Stopped): boolean {
   return slot < before.slot || (slot === before.slot && isDamaged === true && before.isDamaged !== true);
 }

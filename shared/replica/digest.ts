@@ -2,10 +2,12 @@
  * The running digest of a log, which learners compare (R11). It is stored at each checkpoint:
  *
  *   D(0)    = 32 zero bytes
- *   D(next) = H( D(last) ‖ the framed entries in between ‖ one byte for each outcome ‖ fingerprint of the state after them )
+ *   D(next) = H( D(last) ‖ the framed entries in between ‖ one byte for each outcome ‖ fingerprint of the state after
+ *   them )
  *
- * A checkpoint comes at every multiple of 256 slots, and after 4 MiB of entries. Both follow from the log alone: batches cut the
- * log differently at every learner, but the framing of an entry is its own.
+ * A checkpoint is taken at every multiple of 256 slots, and after 4 MiB of entries. Checkpoints and digests depend only
+ * on the entries. Each learner groups entries into batches differently, but an entry's framing is the same in any
+ * batch.
  */
 
 /** A hash whose digest can be read without finishing it, like that of `node:crypto`. */
@@ -15,7 +17,10 @@ export interface Hash {
   digest(): Uint8Array;
 }
 
-/** The distance between two checkpoints. It must be the same at all learners. The simulator's logs are short, so it uses less. */
+/**
+ * The maximum distance between checkpoints, which must be equal at all learners. The simulator uses less, because its
+ * logs are short.
+ */
 export interface CheckpointSpacing {
   readonly slots: number;
   readonly bytes: number;
@@ -32,10 +37,13 @@ export class DigestChain {
   readonly #newHash: () => Hash;
   #outcomes: number[] = [];
   #hash: Hash;
-  /** Entries that are not hashed yet. Neighbours in a batch are hashed together, which is much faster for small ones. */
+  /**
+   * A run of entries that is not hashed yet. Adjacent entries of a batch are hashed in one call, which is much faster
+   * for small entries.
+   */
   #pending: { readonly bytes: Uint8Array; readonly from: number; to: number } | undefined;
 
-  /** Continues after the checkpoint with this digest. */
+  /** Starts the chain after the checkpoint that has `digest`. */
   constructor(newHash: () => Hash, digest: Uint8Array) {
     this.#newHash = newHash;
     this.#hash = newHash();
@@ -53,14 +61,14 @@ export class DigestChain {
     this.bytes += to - from;
   }
 
-  /** Call it at the end of a batch, whose bytes are kept until then. */
+  /** Hashes the pending entries. Call this at the end of each batch, to release the reference to the batch's bytes. */
   hashPending(): void {
     const pending = this.#pending;
     if (pending !== undefined) this.#hash.update(pending.bytes.subarray(pending.from, pending.to));
     this.#pending = undefined;
   }
 
-  /** The digest over all entries so far, for a state with this fingerprint. */
+  /** Returns the digest of all entries so far and of the state with this fingerprint. */
   digest(fingerprint: Uint8Array): Uint8Array {
     this.hashPending();
     const hash = this.#hash.copy();
@@ -69,7 +77,7 @@ export class DigestChain {
     return hash.digest();
   }
 
-  /** Returns the same, and continues after it. */
+  /** Returns the same as `digest`, and restarts the chain from that value. */
   checkpoint(fingerprint: Uint8Array): Uint8Array {
     const digest = this.digest(fingerprint);
     this.#hash = this.#newHash();

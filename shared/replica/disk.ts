@@ -1,4 +1,7 @@
-/** The disk under a replica: sorted rows, changed in transactions. It is LMDB in production, and memory in the simulator. */
+/**
+ * The storage interface of a replica: sorted rows, changed in transactions. It is LMDB in production, and memory in the
+ * simulator.
+ */
 import type { Row } from '../machine/state-machine.ts';
 
 /** Writes a row, or removes it if the value is undefined. */
@@ -7,39 +10,45 @@ export interface Change {
   readonly value: Uint8Array | undefined;
 }
 
-/** The values that it returns are lent: the next read may overwrite them. */
+/** Read access to the disk. Returned values are borrowed: the next read may overwrite them. */
 export interface DiskView {
   get(key: Uint8Array): Uint8Array | undefined;
   /** The rows with from ≤ key < below, ascending. */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
 }
 
-/** The rows at one moment. While it is open, the file cannot use freed pages again, and grows by all that is written. */
+/** A snapshot of the rows. While it is open, the file cannot reuse freed pages, so it grows with every write. */
 export interface DiskSnapshot extends DiskView {
-  /** Whether that growth is using up the last of the disk. */
+  /** Whether the file's growth under this snapshot is about to fill the disk. */
   isTooCostly(): boolean;
   close(): void;
 }
 
-/** Bytes. */
+/** Disk space, in bytes. */
 export interface Space {
-  /** What can still be written. */
+  /** How much can still be written. */
   readonly left: number;
-  /** With less than this left, the disk is nearly full: the learner refuses growth, and keeps the rest for what frees space. */
+  /**
+   * With less than this left, the learner refuses requests that add data. The reserve is for operations that free
+   * space.
+   */
   readonly reserve: number;
 }
 
-/** Bytes of the file that holds the rows. */
+/** How the bytes of the database file are used. */
 export interface FileUse {
   readonly used: number;
-  /** What `shrink` would give back. */
+  /** Bytes in free pages, which `shrink` would return to the file system. */
   readonly free: number;
 }
 
 export interface RowDisk extends DiskView {
   /** The greatest key with from ≤ key ≤ to. */
   lastKey(from: Uint8Array, to: Uint8Array): Uint8Array | undefined;
-  /** Applies all changes or none, and resolves when they can be read. On a full disk it waits. One call at a time. */
+  /**
+   * Applies the changes atomically, and resolves when they can be read. Waits while the disk is full. Calls must not
+   * overlap.
+   */
   commit(changes: readonly Change[]): Promise<void>;
   /** Resolves when everything that was committed survives a loss of power. */
   flush(): Promise<void>;
@@ -47,16 +56,19 @@ export interface RowDisk extends DiskView {
   close(): Promise<void>;
   readonly space: Space;
   readonly fileUse: FileUse;
-  /** Throws `ReplicaDamage` unless all keys are in order and a lookup finds each. Commits may happen while it pauses. */
+  /**
+   * Throws `ReplicaDamage` unless all keys are in order and a lookup finds each. Commits may happen while it yields.
+   */
   checkKeys(): Generator<void, void>;
   /**
-   * Gives the free part of the file back to the system, while reads and commits go on. It awaits `pause` before each step. One call at
-   * a time. After DATA_LOSS, nothing more may be committed; any other error has changed nothing.
+   * Returns the file's free pages to the file system, while reads and commits continue. Awaits `pause` before each
+   * step. Calls must not overlap. After a DATA_LOSS error nothing more may be committed; any other error leaves the
+   * file unchanged.
    */
   shrink(pause: () => Promise<void>): Promise<void>;
 }
 
-/** The disk did not take a transaction. This says nothing against the rows that were to be written. */
+/** A transaction could not be written to the disk. This does not mean that the rows in it are bad. */
 export class WriteFailure extends Error {}
 
 /** Whether this error, or one of its causes, is a `WriteFailure`. */

@@ -1,6 +1,6 @@
 /**
- * The rows as a state machine sees them. Its changes are a draft until its command has ended, and it gets only copies, so that a
- * machine that throws, or is careless with arrays, changes nothing.
+ * The rows as a state machine sees them. Its writes are buffered until its command ends, and it receives only copies of
+ * values. So a machine that throws, or that modifies an array it was given, cannot corrupt the replica.
  */
 import { after, copyOf } from '../base/bytes.ts';
 import { messageOf } from '../base/errors.ts';
@@ -13,28 +13,31 @@ import type { Progress } from './progress.ts';
 import { DAMAGED } from './rows.ts';
 import type { RowView } from './rows.ts';
 
-/** It is time to pause after this many bytes were read. Each row counts `ROW_BYTES` more. */
+/** `isTimeToPause` returns true after this many bytes were read. Each row counts as `ROW_BYTES` more than its size. */
 const PAUSE_BYTES = 4 * 1024 * 1024;
 const ROW_BYTES = 1024;
-/** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
+/** Extra bytes of memory that a changed row needs until it is saved, beyond what `Changes` counts. */
 const SAVING_BYTES = 700;
-/** A range reads one row at first, because most want only that, and then up to this many at a time. */
+/** Maximum rows in one page of a range. The first page has a single row, because most callers want only that. */
 const PAGE_ROWS_MAX = 256;
 
 export class Draft implements WritableRows {
-  /** By the keys that the rows have in the replica. */
+  /** The buffered writes, under their full keys in the replica. */
   readonly changes = new Changes();
-  /** Bytes of all values that the machine was given. It may still have them. */
+  /** Total bytes of the values returned to the machine, which may still hold all of them in memory. */
   handedOutBytes = 0;
   readonly #rows: RowView;
   readonly #log: Progress;
   readonly #bytesMax: number;
   #readBytes = 0;
   #isLent = false;
-  /** An error that ends the command, even if the machine catches it: other learners would not get it, and reach another state (R11). */
+  /**
+   * R11: an error that fails the command even if the machine catches it. Other learners would not get the error, so
+   * continuing would make this learner's state diverge.
+   */
   #fault: Error | undefined;
 
-  /** `bytesMax` limits the memory of the changes. */
+  /** `bytesMax` limits the memory of the buffered writes. */
   constructor(rows: RowView, log: Progress, bytesMax = Infinity) {
     this.#rows = rows;
     this.#log = log;
@@ -45,7 +48,7 @@ export class Draft implements WritableRows {
     return this.changes.bytes + this.changes.size * SAVING_BYTES;
   }
 
-  /** Runs code of the machine up to its end or its next pause. */
+  /** Runs machine code up to its end or its next `yield`. The machine may read rows only during such a call. */
   lend<T>(run: () => T): T {
     this.#isLent = true;
     try {
@@ -67,7 +70,7 @@ export class Draft implements WritableRows {
     return value && this.#handOut({ key: stored, value });
   }
 
-  /** The machine may change rows while it goes through them, and sees them as they were. */
+  /** The machine may change rows during the iteration, which still shows them as they were at the call. */
   range(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
     const first = this.#storedKey(from);
     const end = below === undefined ? keys.ofLog(KINDS.machine, this.#log.number)[1] : this.#storedKey(below);
@@ -112,7 +115,7 @@ export class Draft implements WritableRows {
     this.#fail(new TooLarge(`${what}. The log goes on if this learner is started with a higher --max-old-space-size`));
   }
 
-  /** Reads a page at a time, so that no cursor stays open if the machine pauses or never finishes its loop. */
+  /** Reads one page at a time, so that no LMDB cursor stays open if the machine yields or abandons its loop. */
   *#storedRows(first: Uint8Array, below: Uint8Array): Iterable<Row> {
     for (
       let [from, most]: [Uint8Array | undefined, number] = [first, 1];
@@ -148,7 +151,10 @@ export class Draft implements WritableRows {
     return copyOf(value);
   }
 
-  /** For a key that is too long for a row, the result is a bound with no row between the two. An array of numbers works as well. */
+  /**
+   * Converts a machine's key to its key in the replica. An overlong key is shortened to a bound that selects the same
+   * rows in a range. A plain array of numbers is accepted as a key too.
+   */
   #storedKey(key: Uint8Array): Uint8Array {
     if (!(key instanceof Uint8Array) && !Array.isArray(key))
       throw new TypeError(`the key of a row is ${typeof key}, not a Uint8Array`);
@@ -164,12 +170,15 @@ export class Draft implements WritableRows {
   }
 }
 
-/** A machine may throw anything, even a value that throws when it is looked at, such as a revoked proxy. */
+/**
+ * Converts a thrown value to an Error. A machine may throw anything, even a revoked proxy, on which `instanceof`
+ * throws.
+ */
 function asError(thrown: unknown): Error {
   try {
     if (thrown instanceof Error) return thrown;
   } catch {
-    // Such a value gets a text below.
+    // Fall through: `messageOf` can describe such a value.
   }
   return new Error(messageOf(thrown));
 }

@@ -9,7 +9,7 @@ import type { StoredBatch } from './record.ts';
 import type { Rows, RowView } from './rows.ts';
 import type { ChosenBatch, ReadLimits, StoredEntry } from './types.ts';
 
-/** The stored batches that contain the slots of [from, upTo), in order and without gaps. */
+/** Iterates over the stored batches that contain the slots of [from, upTo), in order. Throws `Damage` at a gap. */
 export function* storedBatches(rows: Rows, log: Progress, from: number, upTo: number): Iterable<StoredBatch> {
   if (from >= upTo) return;
   let slot = batchAt(rows, log, from);
@@ -28,13 +28,13 @@ export function* storedBatches(rows: Rows, log: Progress, from: number, upTo: nu
   throw entryDamage(rows, log, slot, `has no batch for slot ${slot}, below its end at ${upTo}`);
 }
 
-/** The error for a batch that is damaged or missing. It says where the next one begins. */
+/** Builds the error for a corrupt or missing batch. Its `below` is the first slot of the next stored batch. */
 export function entryDamage(rows: RowView, { name, number, next }: Progress, slot: number, what: string): Damage {
   const [following] = rows.sizes(keys.batch(number, slot + 1), keys.batch(number, next));
   return new Damage(name, what, slot, following === undefined ? next : numberInKey(following[0]));
 }
 
-/** Where the batch with this slot begins. */
+/** Returns the first slot of the stored batch that contains `slot`. */
 export function batchAt(rows: Rows, { number }: Progress, slot: number): number {
   const key = rows.lastKey(keys.batch(number, 0), keys.batch(number, slot));
   return key === undefined ? 0 : numberInKey(key);
@@ -56,7 +56,9 @@ export function readEntries(rows: Rows, log: Progress, from: number, upTo: numbe
   return entries;
 }
 
-/** Batches that cover [from, upTo), cut to fit. It stops before the batch that would exceed `bytesMax`. */
+/**
+ * Returns the batches of [from, upTo), cut to that range. Stops before exceeding `bytesMax`, but returns at least one.
+ */
 export function readBatches(rows: Rows, log: Progress, from: number, upTo: number, bytesMax: number): ChosenBatch[] {
   const batches: ChosenBatch[] = [];
   let bytes = 0;
@@ -70,8 +72,8 @@ export function readBatches(rows: Rows, log: Progress, from: number, upTo: numbe
 }
 
 /**
- * Removes the oldest batches, without reading their entries: those below the log's first slot, and then more until the log has at
- * most `bytesMax`, but none that ends above `upTo`. It removes at most `rowsMax`, and returns how many.
+ * Removes the oldest batches without decoding them: first those below the log's first slot, then more until the log has
+ * at most `bytesMax` bytes, but none that ends above `upTo`. Removes at most `rowsMax` batches, and returns how many.
  */
 export function removeOldBatches(rows: Rows, log: Progress, upTo: number, bytesMax: number, rowsMax: number): number {
   const removed: Uint8Array[] = [];
@@ -80,7 +82,7 @@ export function removeOldBatches(rows: Rows, log: Progress, upTo: number, bytesM
     if (oldest === undefined) return true;
     if (removed.length === rowsMax || (end > log.first && (end > upTo || log.bytes <= bytesMax))) return false;
     removed.push(oldest[0]);
-    // In data of 0.2.0, the count of bytes may be a little too low.
+    // Clamp at zero: in data written by Synod 0.2.0, the byte count may be slightly too low.
     log.bytes = Math.max(0, log.bytes - oldest[1]);
     log.first = Math.max(log.first, end);
     oldest = undefined;

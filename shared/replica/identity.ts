@@ -1,4 +1,4 @@
-/** The row that says whose replica this is, and which format it has. */
+/** The identity row, which records the replica's cluster, learner, disk id and format version. */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { encodeJson } from '../machine/json.ts';
@@ -6,10 +6,14 @@ import { keys, KINDS } from './keys.ts';
 import type { Rows, RowView } from './rows.ts';
 import type { ReplicaIdentity } from './types.ts';
 
-/** Releases up to 0.3.0 wrote the formats 1 and 2, and refuse a replica once this version has opened it. */
+/**
+ * The current format. Releases up to 0.3.0 wrote formats 1 and 2, and refuse a replica that this version has opened.
+ */
 export const FORMAT = 3;
 
-/** Stands for an identity that is damaged. Only a restore can do without it, because it gives the logs a new one. */
+/**
+ * A placeholder for a corrupt identity row. Only a restore accepts it, because a restore assigns a new identity anyway.
+ */
 export const LOST_IDENTITY: ReplicaIdentity = { cluster: '', learner: '', disk: '' };
 
 /** Returns the identity on disk, or else writes `wanted`. Throws FAILED_PRECONDITION if the replica belongs to another learner. */
@@ -37,7 +41,7 @@ export function openIdentity(rows: Rows, wanted: ReplicaIdentity): ReplicaIdenti
   return identity;
 }
 
-/** Undefined for a replica that was never begun; `LOST_IDENTITY` if the row is damaged. */
+/** Returns undefined for a replica that was never initialized, and `LOST_IDENTITY` if the row is corrupt. */
 export function readIdentity(rows: RowView): ReplicaIdentity | undefined {
   return parseIdentity(rows)?.identity;
 }

@@ -1,14 +1,15 @@
 /**
- * The keys of a replica's rows. Each begins with its kind, and most go on with the number that their log has in this replica.
+ * The keys of a replica's rows. Each begins with its kind. In most, the number that the log has in this replica
+ * follows.
  *
  *   identity                           JSON: format, cluster, learner, disk
- *   progress    log                    the name of the log, and how far it is (`progress.ts`)
+ *   progress    log                    the log's name and positions (`progress.ts`)
  *   batch       log, first slot        chosen entries (`record.ts`)
  *   session     log, client            one session, as of the slot `saved`
  *   checkpoint  log, block, [offset]   the digest of all slots below 256 · block + offset (`digest.ts`)
- *   acceptor    id                     what this learner knows of its starts (`known-acceptors.ts`)
+ *   acceptor    id                     the acceptor's last known start and journal position (`known-acceptors.ts`)
  *   machine     log, key               a row of the log's state machine
- *   leftover    log                    nothing of this number is needed any more, and its rows are being removed
+ *   leftover    log                    marks a discarded log number, whose rows are being removed
  *   roster      0, 1 or 2              the disks of the acceptors; the newest configuration; the newest list of members
  *   store       log, key               a row of the log's store (`shared/kv/rows.ts`)
  *   request     log, slot              a request id, and the result of its command (`request-rows.ts`)
@@ -16,7 +17,7 @@
 import { briefBytes, INLINE_BYTES_MAX, numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import { decodeText } from '../base/text.ts';
 
-/** The numbers are part of the format, and must not change. */
+/** The first byte of each kind of key. These numbers are part of the on-disk format and must not change. */
 export const KINDS = {
   identity: 0,
   progress: 1,
@@ -41,7 +42,7 @@ export const CONTENT_KINDS: readonly number[] = [
   KINDS.request,
 ];
 
-/** The kind and the number of the log come before the rest of a key. */
+/** The length of a key's prefix: one byte for the kind, and four for the log's number. */
 export const PREFIX_BYTES = 5;
 
 /** The keys with from ≤ key < below. */
@@ -63,7 +64,7 @@ export const keys = {
   roster: (): Uint8Array => newKey(KINDS.roster, 0, 0),
   configuration: (): Uint8Array => newKey(KINDS.roster, 1, 0),
   members: (): Uint8Array => newKey(KINDS.roster, 2, 0),
-  /** The key that has `rest` after the kind and the log. */
+  /** Builds the key that consists of the kind, the log's number and `rest`. */
   content: (kind: number, log: number, rest: Uint8Array): Uint8Array => {
     const key = newKey(kind, log, rest.length);
     key.set(rest, PREFIX_BYTES);
@@ -77,7 +78,10 @@ export function logInKey(key: Uint8Array): number {
   return uint32At(key, 1);
 }
 
-/** The slot of a batch or a request, the block of a checkpoint, or the id of an acceptor. */
+/**
+ * Reads the number after a key's prefix: the slot of a batch or request, the block of a checkpoint, or an acceptor's
+ * id.
+ */
 export function numberInKey(key: Uint8Array): number {
   return numberAt(key, PREFIX_BYTES);
 }
@@ -86,7 +90,7 @@ export function nameOfKind(kind: number): string {
   return Object.entries(KINDS).find(([, number]) => number === kind)?.[0] ?? `kind ${kind}`;
 }
 
-/** Names a row for people, with its key as text if that is printable, and otherwise in hex digits. */
+/** Describes a row for an error message. The key is shown as text if it is printable, and otherwise in hex. */
 export function describeRow(key: Uint8Array): string {
   if (key[0] === KINDS.batch && key.length === PREFIX_BYTES + 8) return `batch at slot ${numberInKey(key)}`;
   const rest = key.slice(PREFIX_BYTES);

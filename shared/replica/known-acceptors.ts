@@ -1,7 +1,8 @@
 /**
- * What a learner's disk knows of the acceptors: their roster and their starts (R5), the newest configuration (R17), and
- * the newest list of members (R18). A change is durable no later than anything that is applied after it. A damaged row counts as none: the acceptors supply it again, and are
- * still compared with the records of others.
+ * What a learner stores about the acceptors: the roster of their disks and their latest starts (R5), the newest
+ * configuration (R17), and the newest list of members (R18). A change becomes durable no later than any entry applied
+ * after it. A corrupt row is treated as missing: the acceptors send the data again, and other members still check them
+ * against their own records.
  */
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { decodeJson, encodeJson } from '../machine/json.ts';
@@ -36,7 +37,10 @@ export class KnownAcceptors {
     this.#members = members as ClusterMembers | undefined;
   }
 
-  /** Every frame of votes changes a record, so the rows are written only by `writeRecords`. */
+  /**
+   * Updates an acceptor's record in memory only. This happens for every frame of votes, so `writeRecords` writes the
+   * rows later.
+   */
   remember(acceptor: number, record: Remembered): void {
     this.#acceptors.set(acceptor, record);
     this.#isChanged = true;
@@ -47,7 +51,7 @@ export class KnownAcceptors {
     return this.#isChanged;
   }
 
-  /** Every save begins with this. */
+  /** Writes the acceptors' records to their rows if any has changed. Every save calls this first. */
   writeRecords(): void {
     for (const [acceptor, { start, draw, position }] of this.#isChanged ? this.#acceptors : []) {
       const to = new ByteWriter(32).varint(start).varint(draw);
@@ -60,7 +64,7 @@ export class KnownAcceptors {
     return this.#acceptors.get(acceptor);
   }
 
-  /** The disks that the logs were learned from; undefined before an acceptor has welcomed this learner. */
+  /** The acceptor disks from which this learner has learned its logs. Undefined until an acceptor has welcomed it. */
   roster(): Disks | undefined {
     return this.#roster;
   }
@@ -70,12 +74,12 @@ export class KnownAcceptors {
     this.#roster = disks;
   }
 
-  /** The newest configuration; undefined while that is the first. */
+  /** The newest configuration, or undefined while the cluster is still in its first. */
   later(): Configuration | undefined {
     return this.#later;
   }
 
-  /** The newest list of members; undefined before an acceptor has shown one. */
+  /** The newest list of members, or undefined until an acceptor has sent one. */
   members(): ClusterMembers | undefined {
     return this.#members;
   }
@@ -85,7 +89,10 @@ export class KnownAcceptors {
     this.#members = members;
   }
 
-  /** Acceptors count their starts anew in each configuration, so the records of the last one go. */
+  /**
+   * Stores a newer configuration, and deletes the acceptors' records, because starts are counted anew in each
+   * configuration.
+   */
   keepLater(configuration: Configuration): void {
     for (const acceptor of this.#acceptors.keys()) this.#rows.put(keys.acceptor(acceptor), undefined);
     this.#acceptors.clear();

@@ -1,6 +1,7 @@
 /**
- * The part of a log that is in memory only while the log is in use: its session table (R12) and its running digest (R11). Both follow
- * from the entries, so their rows are written only now and then, and a load replays the entries that came since.
+ * The part of a log that is in memory only while the log is in use: its session table (R12) and its running digest
+ * (R11). Both can be recomputed from the entries, so their rows are written only occasionally, and loading replays the
+ * entries applied since.
  */
 import { isStoreLog } from '../machine/stores.ts';
 import { assert } from '../base/assert.ts';
@@ -27,18 +28,20 @@ export interface LoadOptions {
   readonly sessions: SessionLimits | undefined;
 }
 
-/** Without its row, the commands of a session would be refused, although they were acknowledged. */
+/**
+ * Missing session rows count as damage: the learner would refuse that session's commands, which clients saw succeed.
+ */
 export const SESSIONS_DAMAGED = 'lacks rows of sessions, or has too many';
 
-/** A load pauses after this many bytes of entries. */
+/** Loading yields after this many bytes of entries. */
 const STEP_BYTES = 2 * 1024 * 1024;
 
 export class LoadedLog {
   readonly sessions: Sessions;
   readonly chain: DigestChain;
-  /** Bytes of the entries that a load would replay. */
+  /** Bytes of the entries applied since the session rows were last written, which a load would have to replay. */
   unsavedBytes = 0;
-  /** Clients that have a row, and whose sessions have expired since it was written. */
+  /** The clients whose sessions have expired since the last save, and whose rows must therefore be deleted. */
   readonly #expired = new Set<string>();
 
   private constructor(sessions: Sessions, chain: DigestChain, log: Progress) {
@@ -50,7 +53,10 @@ export class LoadedLog {
     };
   }
 
-  /** Throws `Damage`. Nothing may be applied to the log meanwhile. */
+  /**
+   * Rebuilds the session table and the digest from the rows. Nothing may be applied to the log meanwhile. Throws
+   * `Damage`.
+   */
   static *load(
     rows: Rows,
     log: Progress,
@@ -73,7 +79,7 @@ export class LoadedLog {
     return loaded;
   }
 
-  /** Writes the rows of the sessions that were used since the last time. Every change of a session counts as a use. */
+  /** Writes the rows of the sessions that were used since the last call, and deletes those of expired sessions. */
   saveSessions(rows: Rows, log: Progress): void {
     const { sessions } = this;
     const changes = Array.from(this.#expired, (client): Change => ({
@@ -89,7 +95,7 @@ export class LoadedLog {
     [log.requestsFrom, log.requests] = [sessions.requests.firstSlot, sessions.requests.size];
   }
 
-  /** Replays one step's worth of batches, and returns the slot after them. */
+  /** Replays about `STEP_BYTES` of batches, and returns the slot after them. */
   #replayFrom(rows: Rows, log: Progress, from: number): number {
     let bytes = 0;
     for (const stored of storedBatches(rows, log, from, log.next)) {
@@ -117,7 +123,7 @@ export class LoadedLog {
   }
 }
 
-/** The bytes that an entry takes in a batch. */
+/** Returns the bytes that an entry takes in a batch, including its protobuf tag and length. */
 export function framedSize(entry: Uint8Array): number {
   return 1 + varintSize(entry.length) + entry.length;
 }

@@ -1,6 +1,7 @@
 /**
- * The numbers under which a replica keeps its logs. A number is never used again while rows of it may exist. A log that was ended or
- * replaced, and a copy that is not complete, has a `leftover` row instead of its progress, so its other rows can go in any order.
+ * Allocates the numbers under which a replica stores its logs. A number is never reused while rows with it may exist.
+ * An ended or replaced log, and an incomplete copy, has a `leftover` row instead of a progress row, so that its other
+ * rows can be deleted gradually and in any order.
  */
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from './keys.ts';
 import { decodeProgress, encodeProgress } from './progress.ts';
@@ -13,24 +14,25 @@ export class LogNumbers {
   readonly #rows: Rows;
   /** The numbers whose rows are to be removed. */
   readonly #leftovers = new Set<number>();
-  /** The numbers of logs whose progress, and with it their name, cannot be read. */
+  /** The numbers of logs whose progress row is corrupt, so that their names are unknown. */
   readonly #unnamed = new Set<number>();
   #last = 0;
 
   constructor(rows: Rows) {
     this.#rows = rows;
-    // The key of a progress row may have changed on disk, so the rows of all kinds count.
+    // Find the highest number among rows of all kinds, because the key of a progress row may be corrupt.
     for (const kind of [KINDS.progress, KINDS.leftover, ...CONTENT_KINDS]) {
       const last = rows.lastKey(...keys.ofKind(kind));
       if (last !== undefined) this.#last = Math.max(this.#last, logInKey(last));
     }
-    // A mark with a longer key, or for a log that has progress, has changed on disk, and that log is still needed.
+    // Ignore a `leftover` row with an overlong key, or for a log that has a progress row. Such a row is the result of
+    // corruption, and the log is still needed.
     for (const [key] of [...rows.sizes(...keys.ofKind(KINDS.leftover))])
       if (key.length === PREFIX_BYTES && rows.get(keys.progress(logInKey(key))) === undefined)
         this.#leftovers.add(logInKey(key));
   }
 
-  /** Call it once, at the start. */
+  /** Reads the progress of all logs, and calls `onUnnamed` for each corrupt row. Call this once, at startup. */
   readLogs(blockSlots: number, onUnnamed?: (number: number) => void): Progress[] {
     const logs: Progress[] = [];
     for (const { key, value } of this.#rows.range(...keys.ofKind(KINDS.progress))) {
@@ -41,7 +43,7 @@ export class LogNumbers {
       if (log === undefined) this.#unnamed.add(logInKey(key));
     }
     for (const log of logs) {
-      // A key that has changed on disk may have the number of a sound log.
+      // Never discard the number of an intact log, even if a corrupt progress row has the same number.
       this.#unnamed.delete(log.number);
       if (!Number.isNaN(log.bytes)) continue;
       log.bytes = Iterator.from(this.#rows.sizes(...keys.ofLog(KINDS.batch, log.number))).reduce(
@@ -53,12 +55,15 @@ export class LogNumbers {
     return logs;
   }
 
-  /** A number for a new log. */
+  /** Allocates a number for a new log. */
   next(): number {
     return ++this.#last;
   }
 
-  /** A number for a copy. A start removes its rows, unless `use` was saved before. */
+  /**
+   * Allocates a number for an incoming copy. After a restart its rows are deleted, unless `use` was called and saved
+   * first.
+   */
   reserve(): number {
     this.#rows.put(keys.leftover(this.next()), MARK);
     return this.#last;

@@ -1,4 +1,4 @@
-/** A copy of a log on its way between two learners, and the check of its parts. */
+/** The stream of parts in which one learner sends a log to another, and the receiver's checks on it. */
 import { bytesEqual } from '../base/batch.ts';
 import type { Batch } from '../base/batch.ts';
 import { joined } from '../base/bytes.ts';
@@ -13,27 +13,32 @@ import type { CatchUpResponse } from '../wire/gen/synod/v1/learner_service.ts';
 
 export type CopyPart = NonNullable<CatchUpResponse['part']>;
 
-/** What a learner asks of another one. */
+/** A learner's request for a copy of a log. */
 export interface CopyQuestion {
   readonly log: string;
-  /** The first slot that it lacks. */
+  /** The first slot that the requesting learner lacks. */
   readonly from: number;
-  /** Its data is damaged: it wants rows, however few slots it is behind. */
+  /** Asks for the whole log as rows, however few slots are missing, because the requester's data is damaged. */
   readonly whole: boolean;
 }
 
-/** A copy on its way here. */
+/** An incoming copy. */
 export interface Copy {
-  /** Which learner it comes from, for errors. */
+  /** The sending learner, for error messages. */
   readonly from: string;
   readonly parts: AsyncIterator<CopyPart>;
-  /** Somebody else may answer at that address. If it has nothing, the learner that was meant may still have the log. */
+  /**
+   * True if the peer at that address may not be the intended learner. If the peer lacks the log, the intended learner
+   * may still have it.
+   */
   readonly isUnconfirmed?: boolean;
-  /** Ends it; may be called at any time, and more than once. */
+  /** Cancels the stream. May be called at any time, and more than once. */
   close(): void;
 }
 
-/** The parts of a copy in their order: header, batches or rows, end. The sum over all of them must be right. */
+/**
+ * Reads the parts of a copy in their order (header, batches or rows, end), and verifies the checksum over all of them.
+ */
 export class Parts {
   readonly #copy: Copy;
   readonly #sum: Hash;
@@ -75,7 +80,7 @@ export class Parts {
     return part.value.rows;
   }
 
-  /** Checks the last part. */
+  /** Checks that the stream ends with an `end` part whose checksum matches. */
   #end(part: CopyPart | undefined): void {
     if (part?.$case !== 'end') throw this.#fault('broke off');
     if (!bytesEqual(this.#sum.digest(), part.value.sum)) throw this.#fault('does not have the sum that it names');
@@ -91,15 +96,15 @@ export class Parts {
   }
 }
 
-/** Adds rows to the sum over all parts of a copy. */
+/** Adds rows to the running checksum of a copy. */
 export function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
-  // At once: for a short row, the call costs more than the hashing.
+  // Hash all rows in one call: for a short row, the call costs more than the hashing.
   const pieces: Uint8Array[] = [];
   for (const { key, value } of rows) pieces.push(key, value);
   sum.update(joined(pieces));
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Validates and decodes a batch of a copy. Throws INVALID_ARGUMENT. */
 export function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
   const batch = readBatch(part.first, part.count, part.values, 'batch');
   return { first: part.first, batch, ballot: readBallot(part.ballot, 'batch.ballot') };

@@ -1,4 +1,4 @@
-/** The row that names a log and says how far it is. It is saved in the same transaction as the rows that it describes. */
+/** The row with a log's name and positions. It is saved in the same transaction as the rows that it describes. */
 import { decodeText } from '../base/text.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { encodeText } from '../machine/json.ts';
@@ -13,25 +13,30 @@ export interface Progress {
   /** The entries from `first` up to `next` can be read. */
   first: number;
   next: number;
-  /** Bytes of the stored entries. It is NaN in a row of format 1, until the replica has counted them. */
+  /** Bytes of the stored entries. NaN after reading a row of format 1, until the replica has counted them. */
   bytes: number;
-  /** The session rows are as of this slot. A load replays the later entries. */
+  /** The session rows reflect the entries below this slot. Loading the log replays the later ones. */
   saved: number;
-  /** The greatest number of an expired session, and the number of session rows. A row of format 1 lacks the latter. */
+  /**
+   * `expired` is the greatest number of an expired session. `sessions` is the count of session rows, which format 1
+   * lacks.
+   */
   expired: number;
   sessions: number | undefined;
-  /** The rows of request ids count from this slot on, and there are this many of them. */
+  /** The log has `requests` rows of unexpired request ids, from the slot `requestsFrom` on. */
   requestsFrom: number;
   requests: number;
-  /** The slot of the last checkpoint. A load hashes the later entries again. */
+  /** The slot of the last digest checkpoint. Loading the log hashes the later entries again. */
   checkpoint: number;
-  /** Whether checkpoints come by bytes as well as by slots. */
+  /** Whether checkpoints are also taken after a number of bytes, not only after a number of slots. */
   hasByteCheckpoints: boolean;
   /** The fingerprint of the rows of the state machine or store. */
   sum: RowSum;
-  /** An estimate of the memory for the store's index, so that a learner knows it before it loads the store. */
+  /** Estimated memory of the store's index, recorded so that a learner knows the size before it loads the store. */
   indexBytes: number;
-  /** The learner whose state this is a copy of, until other learners have confirmed it; otherwise 0. */
+  /**
+   * The id of the learner from which this log was copied, until other learners have confirmed its digest; otherwise 0.
+   */
   source: number;
 }
 
@@ -54,7 +59,10 @@ export function encodeProgress(progress: Progress): Uint8Array {
   return to.done();
 }
 
-/** Returns undefined for a damaged row. Each format has added numbers at the end, so a shorter row gets defaults for those. */
+/**
+ * Returns undefined for a corrupt row. Each format version appended fields, so a shorter row gets defaults for the
+ * rest.
+ */
 export function decodeProgress(number: number, row: Uint8Array, blockSlots: number): Progress | undefined {
   try {
     const from = new ByteReader(row, 'the progress of a log');
@@ -62,7 +70,8 @@ export function decodeProgress(number: number, row: Uint8Array, blockSlots: numb
     const [next, saved, expired] = [from.varint(), from.varint(), from.varint() - 1];
     const later: number[] = [];
     while (!from.ended) later.push(from.varint());
-    // 0.1.0 knew no state machines, and counted their commands as applied without running them.
+    // Treat this log as damaged: Synod 0.1.0 had no state machines, and counted their commands as applied without
+    // running them.
     if (later.length === 0 && next > 0 && name.startsWith(MACHINE_LOG_PREFIX)) return undefined;
     const [first = 0, high, low, bytes = NaN, sessions, version = 1, checkpoint = next - (next % blockSlots)] = later;
     const [byBytes, indexBytes = 0, source = 0, requestsFrom = 0, requests = 0] = later.slice(7);

@@ -1,6 +1,7 @@
 /**
- * A chosen batch as it is stored: its ballot, the bytes of the batch, and the entries whose outcome is not the usual one for their kind
- * (a duplicate command, a session that was open already). This makes every outcome readable without the session table of that time.
+ * The stored form of a chosen batch: its ballot, its bytes, and the outcomes of those entries that did not simply take
+ * effect (such as a duplicate command, or the opening of a session that was already open). Every entry's outcome can
+ * thus be read later, without the session table of that time.
  */
 import { assert } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
@@ -32,7 +33,7 @@ export interface StoredBatch {
   readonly first: number;
   readonly ballot: Ballot;
   readonly batch: Batch;
-  /** By position in the batch. */
+  /** The outcomes that differ from `usualOutcome`, by the entry's position in the batch. */
   readonly exceptions: ReadonlyMap<number, Applied>;
 }
 
@@ -41,7 +42,7 @@ export function outcomeCode(applied: Applied): number {
   return applied.kind === 'refused' ? CODES[applied.reason] : CODES[applied.kind];
 }
 
-/** The usual outcome of an entry. */
+/** Returns the outcome that an entry has unless its batch records an exception. */
 export function usualOutcome(slot: number, entry: Entry | UnknownEntry): Applied {
   switch (entry.kind) {
     case 'no-op':
@@ -65,7 +66,7 @@ export function isUnusual(slot: number, applied: Applied): boolean {
   );
 }
 
-/** The part of a record that comes before the bytes of its batch. Those may be large, and are copied only once, by `seal`. */
+/** Encodes the part of a record that precedes the batch's bytes. Those may be large, so only `seal` copies them. */
 export function encodeRecordHead(ballot: Ballot, batch: Batch, exceptions: ReadonlyMap<number, Applied>): Uint8Array {
   const to = new ByteWriter();
   to.varint(ballot.round).varint(ballot.proposer).hex(ballot.incarnation).varint(ballot.kind).varint(batch.count);
@@ -81,7 +82,7 @@ export function encodeRecordHead(ballot: Ballot, batch: Batch, exceptions: Reado
 /** Throws INVALID_ARGUMENT for a damaged record. */
 export function decodeRecord(first: number, bytes: Uint8Array): StoredBatch {
   const from = new ByteReader(bytes, `the record of slot ${first}`);
-  // The disk's rows give an empty value for one that was changed.
+  // `Rows` returns an empty value (`DAMAGED`) for a row whose checksum is wrong.
   if (bytes.length === 0) throw from.fault('has a wrong checksum');
   const round = from.varint();
   const proposer = from.varint();

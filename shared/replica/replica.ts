@@ -52,33 +52,41 @@ import type {
 import type { Room } from './upgrade/old-store.ts';
 
 export interface ReplicaOptions {
-  /** The id of the disk is used only if the replica is new. */
+  /** The expected identity. Its disk id is used only if the replica is new. */
   readonly identity: ReplicaIdentity;
   readonly newHash: () => Hash;
   /** The state machines of logs other than stores. Default: none. */
   readonly machineOf?: MachineOf;
-  /** Memory for session tables. Default 64 MiB. */
+  /** Bytes of memory for cached session tables. Default 64 MiB. */
   readonly cacheBytesMax?: number;
-  /** Memory for the changes of one command of a state machine. More stops its log. Default: no limit. */
+  /**
+   * Maximum bytes of memory for the changes of one state machine command. Exceeding it stops the log. Default: no
+   * limit.
+   */
   readonly commandBytesMax?: number;
-  /** See `LogContext`. Default 4,096. */
+  /** Session rows are written after this many slots. Default 4,096. */
   readonly saveSlots?: number;
   readonly checkpoints?: Partial<CheckpointSpacing>;
   /** Limits for sessions, the same at all members. Default: those of `LIMITS`. */
   readonly sessions?: SessionLimits;
-  /** For a restore: this store does nothing more once it has reached this revision. */
+  /** For a point-in-time restore: the store of `log` ignores all commands once it has reached `revision`. */
   readonly upTo?: { readonly log: string; readonly revision: number } | undefined;
-  /** It is told of each log whose name is damaged. Such a log is unknown from now on, and is learned again under a new number. */
+  /**
+   * Called for each log whose progress row, and so its name, is corrupt. The replica forgets that log, and the learner
+   * learns it again under a new number.
+   */
   readonly onUnnamed?: (number: number) => void;
 }
 
-/** One call of `keep` removes at most this many batches. */
+/** One call of `retain` removes at most this many batches. */
 const REMOVED_AT_ONCE = 10_000;
 
 export class Replica {
   readonly identity: ReplicaIdentity;
   readonly known: KnownAcceptors;
-  /** Memory for the indexes of all stores. A store that would exceed it is stopped here. */
+  /**
+   * Maximum bytes of memory for the indexes of all stores. Beyond it, the largest stores are stopped at this learner.
+   */
   indexBytesMax = Infinity;
   readonly #disk: RowDisk;
   readonly #rows: Rows;
@@ -87,7 +95,7 @@ export class Replica {
   #wasChecked = false;
   readonly #numbers: LogNumbers;
   readonly #logs = new Map<string, StoredLog>();
-  /** The few of them that have a state machine or a store. */
+  /** The logs that have a state machine or a store, which are usually few. */
   readonly #withRows = new Set<StoredLog>();
   readonly #listeners: ((event: ReplicaEvent) => void)[] = [];
 
@@ -123,7 +131,7 @@ export class Replica {
   /** Rejects with FAILED_PRECONDITION if the disk belongs to another learner or has another format, and with DATA_LOSS for damage. */
   static async open(disk: RowDisk, options: ReplicaOptions): Promise<Replica> {
     const replica = new Replica(disk, options);
-    // This also syncs what an earlier process wrote and may not have synced.
+    // The save also syncs whatever a previous process wrote and may not have synced.
     await replica.save();
     return replica;
   }
@@ -139,7 +147,7 @@ export class Replica {
 
   // ── logs ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Undefined if nothing was ever applied to the log. */
+  /** Returns a log's positions, or undefined if nothing was ever applied to it. */
   progress(log: string): LogProgress | undefined {
     return this.#logs.get(log)?.status;
   }
@@ -171,13 +179,16 @@ export class Replica {
     return isStoreLog(log) || this.#context.machineOf(log) !== undefined;
   }
 
-  /** Why this learner must not go on with a log: its commands would count as applied, and never reach a state machine. */
+  /**
+   * Returns an error text if the log belongs to a state machine that this learner lacks. The log must then stop, or its
+   * commands would count as applied without ever running.
+   */
   missingMachine(log: string): string | undefined {
     if (!log.startsWith(MACHINE_LOG_PREFIX) || this.hasMachine(log)) return undefined;
     return `this learner has no state machine "${log.slice(MACHINE_LOG_PREFIX.length)}". Start it with the module of the others (SYNOD_MACHINES)`;
   }
 
-  /** Whether a command has ended the log, as far as that is applied here. */
+  /** Whether this learner has applied the retention command that ends the log. */
   isEnded(log: string): boolean {
     const number = this.#logs.get(RETENTION_LOG)?.progress.number;
     return number !== undefined && this.#rows.get(keys.content(KINDS.machine, number, endedKey(log))) !== undefined;
@@ -197,7 +208,7 @@ export class Replica {
     }
   }
 
-  /** Forgets a log. `sweep` removes its rows later. */
+  /** Removes a log from the replica. `sweep` deletes its rows later. */
   end(name: string): void {
     const log = this.#find(name);
     if (log === undefined) return;
@@ -210,9 +221,9 @@ export class Replica {
 
   // ── applying and saving ────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Applies chosen values at the end of their log. It pauses while the log is loaded, and within long commands. */
+  /** Applies chosen values at the end of their log. Yields while the log is being loaded, and within long commands. */
   *apply(chosen: ChosenBatch): Generator<void, void> {
-    // What was learned before the log ended may still have been waiting.
+    // Do not recreate an ended log: batches learned before it ended may still have been queued.
     const log = this.#find(chosen.log) ?? (this.isEnded(chosen.log) ? undefined : this.#create(chosen.log));
     if (log === undefined || log.stopped !== undefined) return;
     const missing = this.missingMachine(chosen.log);
@@ -222,7 +233,8 @@ export class Replica {
     try {
       yield* log.apply(chosen);
     } catch (error) {
-      // An entry cannot cause this, but a lack of memory can. Rows may now be ahead of the log's progress, and must not be saved.
+      // No entry can cause an error here, but running out of memory can. Fail the replica, because its rows may be
+      // ahead of the log's progress and must not be saved.
       this.#saver.fail(error as Error);
       throw error;
     }
@@ -230,7 +242,7 @@ export class Replica {
     if (log.progress.indexBytes > indexBytes) this.#fitIndexes();
   }
 
-  /** The memory of the command of a state machine that has paused. */
+  /** Returns the memory held by the log's state machine command that is in progress, or 0 if there is none. */
   commandBytes(log: string): number {
     return this.#logs.get(log)?.machine?.commandBytes ?? 0;
   }
@@ -239,12 +251,15 @@ export class Replica {
     return this.#logs.get(log)?.isInCommand === true;
   }
 
-  /** An estimate of the memory of what is applied and not committed yet. */
+  /** Estimated bytes of memory of the changes that are applied but not yet committed. */
   get unsavedBytes(): number {
     return this.#saver.unsavedBytes;
   }
 
-  /** Resolves when everything applied before the call is durable, with the number of slots of the last transaction. */
+  /**
+   * Resolves when everything applied before the call is durable, with the number of slots that the last transaction
+   * saved.
+   */
   save(): Promise<number> {
     return this.#saver.save();
   }
@@ -269,21 +284,27 @@ export class Replica {
     try {
       return this.#readEntries(name, from, read);
     } catch (error) {
-      // If damage was found just now, the slots below it can still be read.
+      // If the read has just found damage and stopped the log, retry: the slots below the damage can still be read.
       const { stopped } = this.#logs.get(name) ?? {};
       if (stopped === undefined || from >= stopped.slot) throw error;
       return this.#readEntries(name, from, read);
     }
   }
 
-  /** See `readBatches`. Throws OUT_OF_RANGE below the first slot. */
+  /**
+   * Returns the chosen batches of [from, upTo); see `readBatches` in `entries.ts`. Throws OUT_OF_RANGE below the first
+   * slot.
+   */
   readBatches(name: string, from: number, upTo: number, bytesMax: number): ChosenBatch[] {
     return this.#readEntries(name, from, (log) =>
       readBatches(this.#rows, log.progress, from, Math.min(upTo, log.status.next), bytesMax),
     );
   }
 
-  /** Brings the session table of a log into memory, with pauses. Whoever needs the table without this loads it at once. */
+  /**
+   * Loads a log's session table into memory, yielding now and then. Without this, the first use loads it in one
+   * blocking step.
+   */
   *load(log: string): Generator<void, void> {
     yield* this.#logs.get(log)?.load() ?? [];
   }
@@ -292,12 +313,14 @@ export class Replica {
     this.#context.cache.bytesMax = bytes;
   }
 
-  /** The session table of a log, if it is in memory. Nobody may change it. */
+  /** Returns a log's session table if it is in memory. The caller must not change it. */
   loadedSessions(log: string): Sessions | undefined {
     return this.#logs.get(log)?.loaded?.sessions;
   }
 
-  /** The session table once all slots below `slot` are applied, and the slot as of which it is; undefined before. */
+  /**
+   * Exports a log's session table, with the slot up to which it is applied. Returns undefined if that is below `slot`.
+   */
   *sessionsAtLeast(
     name: string,
     slot: number,
@@ -324,7 +347,10 @@ export class Replica {
     );
   }
 
-  /** The digest that learners compare for the slots below `slot`. It is known only at a checkpoint and at the end of the log. */
+  /**
+   * Returns the digest of the slots below `slot`, which learners compare. It is known only at checkpoints and at the
+   * log's end.
+   */
   digestAt(name: string, slot: number): Uint8Array | undefined {
     const log = this.#find(name);
     if (log === undefined || log.stopped?.isDamaged === true || slot > log.progress.next) return undefined;
@@ -343,9 +369,13 @@ export class Replica {
 
   // ── state machines and stores ──────────────────────────────────────────────────────────────────────────────────────
 
-  /** Asks the state machine of a log. Throws FAILED_PRECONDITION if it has none or is stopped, and the errors of the machine. */
+  /**
+   * Runs a read-only query on a log's state machine. Throws FAILED_PRECONDITION if the log has none, `stoppedError` if
+   * it is stopped, and whatever the machine throws.
+   */
   ask(name: string, question: Uint8Array): Uint8Array {
-    // A store that is missing from this short list counts as deleted, and its log is ended at all members.
+    // Verify the (short) list of stores first. A store whose row was lost would count as deleted, and its log would be
+    // ended at all members.
     if (name === STORES_LOG) this.requireWhole(name);
     return this.#readRows(name, ({ machine }) => {
       if (machine === undefined) throw new SynodError('FAILED_PRECONDITION', `log "${name}" has no state machine`);
@@ -353,44 +383,50 @@ export class Replica {
     });
   }
 
-  /** Where a request took effect, as far as the log is applied here. Call `load` first. Errors as `ask`. */
+  /** Looks up a request id among the entries applied here. Call `load` first. Throws like `ask`. */
   findRequest(name: string, tag: Uint8Array): EarlierRequest | undefined {
     return this.#logs.has(name)
       ? this.#readRows(name, (log) => log.requireLoaded().sessions.requests.find(tag))
       : undefined;
   }
 
-  /** The result of the request that took effect in this slot. Errors as `ask`, and FAILED_PRECONDITION if it is not kept. */
+  /**
+   * Returns the result of the request that took effect in this slot. Throws like `ask`, and FAILED_PRECONDITION if the
+   * result was not stored.
+   */
   resultOfRequest(name: string, slot: number): Uint8Array {
     return this.#readRows(name, ({ progress }) => readResult(this.#rows, progress, slot));
   }
 
-  /** Lends the rows of a log's state machine to `read`. Errors as `ask`. */
+  /** Calls `read` with the rows of a log's state machine, which are valid only during the call. Throws like `ask`. */
   view<T>(name: string, read: (rows: ReadableRows) => T): T {
     return this.#readRows(name, ({ progress }) => viewMachine(this.#rows, progress, read));
   }
 
-  /** Checks all rows of a state machine at once, before they decide what other logs lose (R16). Errors as `ask`. */
+  /**
+   * R16: verifies all rows of a state machine, without yielding. Call this before those rows decide that data of other
+   * logs is deleted. Throws like `ask`.
+   */
   requireWhole(name: string): void {
     this.#readRows(name, ({ progress }) => atOnce(verifyMachineRows(this.#rows, progress)));
   }
 
-  /** The store of a log; undefined unless it is loaded, has had a command of the present version, and is not stopped. */
+  /** Returns a log's store. Undefined if it is not loaded, is stopped, or has had no command in the current format. */
   store(log: string): StoreState | undefined {
     return this.#logs.get(log)?.store?.state;
   }
 
-  /** The revision of a store, loaded or not. Errors as `ask`. */
+  /** Returns a store's revision, without needing to load the store. Throws like `ask`. */
   storeRevision(log: string): number {
     return this.#readRows(log, ({ store }) => (store as StoredStore).revision);
   }
 
-  /** A store without keys, on no rows. It must not be changed. */
+  /** Returns a store without keys that belongs to no log. The caller must not change it. */
   emptyStore(): StoreState {
     return new StoreState(new ReplicaStoreRows(this.#rows, newProgress('', 0)));
   }
 
-  /** Whether the store of a log has only had commands of earlier versions. The next command converts it. */
+  /** Whether a log's store is still in the layout of Synod 0.3.0 or earlier. The next command converts it. */
   hasOldStore(log: string): boolean {
     return this.#logs.get(log)?.store?.isOld === true;
   }
@@ -400,19 +436,25 @@ export class Replica {
     return log?.store?.needsLoad === true && log.stopped === undefined;
   }
 
-  /** Builds the index of a store. Damage stops its log, and so does a lack of memory. One call for each log at a time. */
+  /** Builds a store's index. Damage or a lack of memory stops its log. Calls for one log must not overlap. */
   *loadStore(name: string): Steps<void> {
     this.#fitIndexes();
     yield* this.#logs.get(name)?.loadStore() ?? [];
   }
 
-  /** For tools: the store of a log, whatever version its commands have. Nothing may be applied to the log afterwards. */
+  /**
+   * For offline tools: returns a log's store, converting an old layout if necessary. Nothing may be applied to the log
+   * afterwards.
+   */
   openStore(name: string): StoreState {
     atOnce(this.loadStore(name));
     return this.#readRows(name, ({ store }) => store?.state ?? atOnce((store as StoredStore).convert()));
   }
 
-  /** Takes an error from reading a store, and returns the one for the caller. Damage stops the log, unless a copy has replaced it. */
+  /**
+   * Handles an error from reading a store, and returns the error for the client. Damage stops the log, unless a copy
+   * has replaced the store meanwhile.
+   */
   onStoreError(name: string, state: StoreState, error: unknown): unknown {
     const log = this.#logs.get(name);
     if (log?.store?.state === state) return log.onReadError(error);
@@ -448,7 +490,10 @@ export class Replica {
 
   // ── copies ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A copy of a log as it is now, also of a stopped one. Throws NOT_FOUND for an unknown log, FAILED_PRECONDITION for a damaged one. */
+  /**
+   * Starts an outgoing copy of a log, even a stopped one. Throws NOT_FOUND for an unknown log, and FAILED_PRECONDITION
+   * for a damaged one.
+   */
   copyOut(name: string): CopyOut {
     const log = this.#find(name);
     if (log === undefined) throw new SynodError('NOT_FOUND', `log "${name}" is not known here`);
@@ -456,17 +501,21 @@ export class Replica {
     return new CopyOut(log, this.#context);
   }
 
-  /** Begins to take a copy of a log. Unless `mayDiffer`, a plain log must have the same history as the one here. */
+  /**
+   * Starts an incoming copy of a log. Unless `mayDiffer` is set, the checkpoints of a log without a state machine must
+   * match the local ones.
+   */
   copyIn(header: CopyHeader, mayDiffer = false): CopyIn {
     const here = this.#requireReplaceable(header);
-    // Damage to the rows of a state machine may have led to other digests.
+    // A log with a state machine is exempt, because corrupt rows may have made its local digests wrong.
     const sameAs = mayDiffer || here?.hasRows === true ? undefined : here?.progress;
     return new CopyIn(header, this.#numbers.reserve(), this.#context, sameAs);
   }
 
   /**
-   * Call it after the last rows of a copy. It checks the copy, and builds the index of a store if that fits beside the others. If the
-   * log here is damaged, all keys on disk are checked first: a misplaced one that caused the damage would hide rows of the copy too.
+   * Verifies a copy after its last rows, and builds the store's index if there is memory for it. If the local log is
+   * damaged, the order of all keys on disk is checked first: a misplaced key that caused the damage would hide rows of
+   * the copy too.
    */
   *complete(copy: CopyIn): Generator<void, void> {
     if (this.#logs.get(copy.header.log)?.stopped?.isDamaged === true) yield* this.checkKeys();
@@ -475,14 +524,19 @@ export class Replica {
     if (log.stopped !== undefined) throw new SynodError('DATA_LOSS', `the copy is damaged: ${log.stopped.reason}`);
   }
 
-  /** Puts a copy that is complete in the place of the log. `source` is the learner that gave it, or 0. The next save makes it durable. */
+  /**
+   * Replaces the log with a completed copy. `source` is the learner that sent it, or 0. The next save makes this
+   * durable.
+   */
   adopt(copy: CopyIn, source = 0): void {
     const { header, log } = copy;
     const here = this.#requireReplaceable(header);
     if (log === undefined) throw new SynodError('INTERNAL', `the copy of log "${header.log}" is not complete`);
-    // What was reported as held is still true: until the next save, the disk has the old rows.
+    // Carry over the durable position that acceptors were given. It is still true, because the disk has the old rows
+    // until the next save.
     log.held = here?.status.held ?? 0;
-    // A restore makes a new cluster, in which the numbers of the old learners mean nothing.
+    // A restore passes 0, which clears the recorded source: the ids of the old cluster's learners mean nothing in the
+    // new one.
     log.progress.source = source === 0 ? 0 : log.progress.source || source;
     this.end(header.log);
     this.#numbers.use(log.progress.number);
@@ -491,14 +545,14 @@ export class Replica {
     copy.isAdopted = true;
   }
 
-  /** Gives up the rows of a copy, unless it was adopted. */
+  /** Discards the rows of a copy, unless it was adopted. */
   abandon({ number, log, isAdopted }: CopyIn): void {
     if (isAdopted) return;
     log?.close();
     this.#numbers.discard(number);
   }
 
-  /** Other learners have confirmed the state of a log that came as a copy. */
+  /** Records that other learners have confirmed the digest of a copied log. */
   confirm(name: string): void {
     const log = this.#logs.get(name);
     if (log === undefined || log.progress.source === 0) return;
@@ -506,7 +560,7 @@ export class Replica {
     this.#saver.touch(log);
   }
 
-  /** The state of a log is known to be wrong. It counts as damaged until a copy has replaced it. */
+  /** Stops a log whose state is known to be wrong. It counts as damaged until a copy replaces it. */
   distrust(name: string, reason: string): void {
     const log = this.#logs.get(name);
     log?.stop(reason, true, log.status.next);
@@ -526,8 +580,9 @@ export class Replica {
   // ── the disk ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Drops the oldest entries of a log, but none from `upTo` on. What is left lies at or above `below`, and within the latest `slots`
-   * and `bytes`. The entries since the last checkpoint always stay. Returns false if more could go after `load`.
+   * Applies a retention policy: drops the entries below `below` and those beyond the latest `slots` and `bytes`, but
+   * none from `upTo` on. The entries since the last checkpoint always stay. Returns false if more could be dropped
+   * after `load`.
    */
   keep(name: string, { below, slots = Infinity, bytes = Infinity }: Retention, upTo = Infinity): boolean {
     const log = this.#find(name);
@@ -535,7 +590,7 @@ export class Replica {
     return log.keep(Math.max(below, log.progress.next - slots), bytes, upTo, REMOVED_AT_ONCE);
   }
 
-  /** Removes up to `count` rows that nobody needs any more. Returns false if there were none. Call it again after a save. */
+  /** Deletes at most `count` obsolete rows. Returns false if there were none; otherwise call it again after a save. */
   sweep(count: number): boolean {
     this.#saver.assertSound();
     let left = count;
@@ -546,7 +601,10 @@ export class Replica {
     return left - this.#numbers.sweep(left) < count;
   }
 
-  /** Gives up the rows of logs whose names are damaged. Call it only when no log lacks anything: they may be all that is left. */
+  /**
+   * Discards the rows of logs whose names are corrupt. Call this only when no log is missing data, because those rows
+   * may be the last copy.
+   */
   discardUnnamed(): void {
     this.#numbers.discardUnnamed();
   }
@@ -574,22 +632,27 @@ export class Replica {
     }
   }
 
-  /** Reads all logs, or only one, to find damage. It pauses after every few hundred kilobytes. */
+  /** Scans all logs, or only one, for damage. Yields after every few hundred kilobytes. */
   *check(only?: string): Generator<void, void> {
     const isAtStart = !this.#wasChecked;
     this.#wasChecked = true;
     for (const name of only === undefined ? [...this.#logs.keys()] : [only]) {
       const log = this.#logs.get(name);
-      // Damage may be why a command failed, so stopped logs are read too. But without its module, no copy could repair a log.
+      // Scan stopped logs too, because damage may be why a command failed. Skip those whose state machine is missing,
+      // because a copy could not repair them.
       if (log === undefined || (log.stopped !== undefined && this.missingMachine(name) !== undefined)) continue;
-      // A store may have been loaded long after the start, and long before this check.
+      // Only the first scan may skip a store's rows because loading has just verified them. For later scans, the load
+      // may be long ago.
       log.isFreshlyLoaded &&= isAtStart;
       yield* checkLog(log, this.#context);
       yield;
     }
   }
 
-  /** A key that is out of order can hide rows of any log, so the whole replica fails if this finds one (R16). */
+  /**
+   * R16: checks that the keys on disk are in order. A misplaced key can hide rows of any log, so it fails the whole
+   * replica.
+   */
   *checkKeys(): Generator<void, void> {
     try {
       yield* this.#disk.checkKeys();
@@ -618,7 +681,10 @@ export class Replica {
     return this.#add(new StoredLog(newProgress(name, this.#numbers.next()), this.#context));
   }
 
-  /** Returns the reason. Synod's own logs always have a place, because they may have come last at the acceptors, and first here. */
+  /**
+   * If this learner has reached its limit of logs, reports the new log as stopped and returns the reason. Synod's own
+   * logs are exempt: logs can arrive here in another order than at the acceptors, and must not crowd them out.
+   */
   #stopUnlessPlace(name: string): string | undefined {
     if (this.#logs.size < allLogsMax() || name.startsWith(RESERVED_LOG_PREFIX)) return undefined;
     const reason = `log "${name}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
@@ -637,7 +703,9 @@ export class Replica {
     }
   }
 
-  /** A log that is not here reads as an empty one. No log has the number 0. */
+  /**
+   * Runs `read` on a log that is not stopped. An unknown log reads as empty, under the number 0, which no real log has.
+   */
   #readRows<T>(name: string, read: (log: StoredLog) => T): T {
     const log = this.#find(name) ?? new StoredLog(newProgress(name, 0), this.#context);
     if (log.stopped !== undefined) throw stoppedError(log.stopped);

@@ -1,6 +1,7 @@
 /**
- * Each request id of a log has a row, under its slot: the tag, and then the result of the command if that is kept. The row is written
- * with its entry, because a replay could not compute the result again.
+ * Each request id of a log has a row, keyed by its slot. The row holds the request's tag, followed by the command's
+ * result unless that is too large. It is written together with its entry, because a replay could not compute the result
+ * again.
  */
 import { copyOf, joined } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
@@ -15,12 +16,12 @@ import { DAMAGED } from './rows.ts';
 import type { Rows } from './rows.ts';
 import type { CommandResult } from './types.ts';
 
-/** Without its row, a retry of a request would take effect again. */
+/** Missing request rows count as damage, because a retry of such a request would take effect twice. */
 export const REQUESTS_DAMAGED = 'lacks rows of request ids, or has too many';
-/** This byte tells an empty result from one that is not kept. */
+/** This byte follows the tag if a result is stored, to tell an empty result from a missing one. */
 const HAS_RESULT = Uint8Array.of(1);
 
-/** The rows that count. Those below are forgotten, and wait to be removed. */
+/** Returns the key range of the unexpired request ids. Rows below it are waiting to be deleted. */
 export function requestRows({ number, requestsFrom, next }: Progress): KeySpan {
   return [keys.request(number, requestsFrom), keys.request(number, next)];
 }
@@ -31,7 +32,10 @@ export function writeRequest(rows: Rows, log: Progress, slot: number, tag: Uint8
   log.requests++;
 }
 
-/** Fills `requests` as of the slot `saved`. The replay of the later entries adds the others. Throws `Damage`. */
+/**
+ * Loads the request ids below the slot `saved` into `requests`; replaying the later entries adds the rest. Throws
+ * `Damage`.
+ */
 export function* loadRequests(rows: Rows, log: Progress, requests: Requests): Generator<void, void> {
   if (log.requests === 0) return;
   let count = 0;
@@ -43,7 +47,10 @@ export function* loadRequests(rows: Rows, log: Progress, requests: Requests): Ge
   if (count !== log.requests) throw new Damage(log.name, REQUESTS_DAMAGED);
 }
 
-/** The result of the request that took effect in this slot. Throws `Damage`, or FAILED_PRECONDITION if the result is not kept. */
+/**
+ * Returns the result of the request that took effect in this slot. Throws `Damage`, or FAILED_PRECONDITION if it is not
+ * stored.
+ */
 export function readResult(rows: Rows, log: Progress, slot: number): Uint8Array {
   const key = keys.request(log.number, slot);
   const row = rows.get(key);

@@ -1,6 +1,7 @@
 /**
- * The rows of a replica: the disk, and over it the changes that are not committed yet. A change can be read at once, and the disk
- * follows, one transaction at a time. So answers do not wait for this disk; what was chosen is durable at the acceptors.
+ * The rows of a replica: the disk, overlaid with the changes that are not committed yet. A change is readable at once,
+ * and reaches the disk with a later transaction. Responses need not wait for that, because chosen values are already
+ * durable at the acceptors.
  */
 import { compareBytes } from '../base/batch.ts';
 import { after } from '../base/bytes.ts';
@@ -10,22 +11,22 @@ import { CHECKSUM_BYTES, checksumIn, checksumOf, seal, unseal } from './checksum
 import type { Change, DiskSnapshot, DiskView, RowDisk } from './disk.ts';
 import type { KeySpan } from './keys.ts';
 
-/** No row is written empty, so an empty value stands for a row whose checksum is wrong. */
+/** The value that reads return for a row whose checksum is wrong. No real row is empty. */
 export const DAMAGED = new Uint8Array(0);
 
 export interface CheckedRow extends Row {
   readonly checksum: number;
 }
 
-/** A long read pauses after about this many bytes. Each row counts `ROW_BYTES` more. */
+/** A scan yields after about this many bytes. Each row counts as `ROW_BYTES` more than its size. */
 const PAGE_BYTES = 1024 * 1024;
 const ROW_BYTES = 1024;
 
 export class RowView {
-  /** It grows by the bytes of each row that is written, or read from the disk, and so tells a long job when to pause. */
+  /** A running total of the bytes written, or read from the disk. Long jobs use it to decide when to yield. */
   workBytes = 0;
   protected readonly disk: DiskView;
-  /** The older changes come first. */
+  /** The uncommitted changes that overlay the disk, oldest first. */
   protected layers: readonly Changes[];
 
   constructor(disk: DiskView, layers: readonly Changes[]) {
@@ -33,12 +34,12 @@ export class RowView {
     this.layers = layers;
   }
 
-  /** The value of a row, or `DAMAGED`. Nobody may change it. */
+  /** Returns a row's value, or `DAMAGED`. The caller must not modify it. */
   get(key: Uint8Array): Uint8Array | undefined {
     return this.find(key)?.value;
   }
 
-  /** A value that is lent is valid until the next read. */
+  /** Returns a row with its checksum. With `isLent`, the value is not copied and is valid only until the next read. */
   find(key: Uint8Array, isLent = false): CheckedRow | undefined {
     for (let at = this.layers.length - 1; at >= 0; at--) {
       const change = (this.layers[at] as Changes).get(key);
@@ -50,17 +51,23 @@ export class RowView {
     return sealed && check({ key, value: sealed }, isLent);
   }
 
-  /** The rows with from ≤ key < below. Leave the loop before anything is written. If they are lent, each is valid until the next read. */
+  /**
+   * Iterates over the rows with from ≤ key < below. Do not write during the iteration. With `areLent`, each value is
+   * valid only until the next read.
+   */
   *range(from: Uint8Array, below: Uint8Array, areLent = false): Iterable<CheckedRow> {
     for (const row of this.#sealed(from, below)) yield check(row, areLent);
   }
 
-  /** The keys of a range with the sizes of their values, whose checksums are not looked at. */
+  /** Iterates over the keys of a range and the sizes of their values, without verifying checksums. */
   *sizes(from: Uint8Array, below: Uint8Array): Iterable<readonly [key: Uint8Array, bytes: number]> {
     for (const { key, value } of this.#sealed(from, below)) yield [key, Math.max(0, value.length - CHECKSUM_BYTES)];
   }
 
-  /** Lends each row of a range to `visit`, and pauses now and then. No cursor stays open during a pause. */
+  /**
+   * Calls `visit` for each row of a range, with a value that is valid only during the call. Yields now and then, with
+   * no cursor open.
+   */
   *scan(first: Uint8Array, below: Uint8Array, visit: (row: CheckedRow) => void): Generator<void, void> {
     for (let from = this.#scanPage(first, below, visit); from !== undefined; from = this.#scanPage(from, below, visit))
       yield;
@@ -100,7 +107,7 @@ export class Rows extends RowView {
     this.layers = [this.#fresh];
   }
 
-  /** An estimate of the memory of all changes that are not committed yet. */
+  /** Estimated bytes of memory of all uncommitted changes. */
   get unsavedBytes(): number {
     return this.layers.reduce((sum, { bytes }) => sum + bytes, 0);
   }
@@ -110,7 +117,7 @@ export class Rows extends RowView {
     this.putSealed(key, value && seal(key, value));
   }
 
-  /** Makes all these changes, or none if there is no memory for one of them. */
+  /** Writes all these changes, or none if allocating memory for one of them fails. */
   putAll(changes: readonly Change[]): void {
     const sealed = changes.map(({ key, value }) => value && seal(key, value));
     for (const [at, { key }] of changes.entries()) this.putSealed(key, sealed[at]);
@@ -128,7 +135,9 @@ export class Rows extends RowView {
     return found.length;
   }
 
-  /** The greatest key with from ≤ key ≤ to. It may be that of a row which was removed since the last commit. */
+  /**
+   * Returns the greatest key with from ≤ key ≤ to. The key may belong to a row that was deleted since the last commit.
+   */
   lastKey(from: Uint8Array, to: Uint8Array): Uint8Array | undefined {
     let last = this.#disk.lastKey(from, to);
     for (const layer of this.layers) {
@@ -138,7 +147,10 @@ export class Rows extends RowView {
     return last;
   }
 
-  /** The rows as they are now, committed or not. Close `disk` soon. */
+  /**
+   * Returns a snapshot that includes the uncommitted changes. Close `disk` soon, because the file grows while it is
+   * open.
+   */
   snapshot(): { readonly view: RowView; readonly disk: DiskSnapshot } {
     const disk = this.#disk.snapshot();
     return {

@@ -1,6 +1,6 @@
 /**
- * Brings what is applied in memory to the disk, with one transaction and one sync at a time. After a failure nothing may be applied
- * or answered any more, because memory is ahead of a disk whose contents are unknown (R4).
+ * Writes the applied state to the disk, one transaction and one sync at a time. After a failure the replica must not
+ * apply or serve anything, because the contents of the disk are unknown (R4).
  */
 import { messageOf, SynodError } from '../base/errors.ts';
 import { ReplicaDamage } from './damage.ts';
@@ -25,7 +25,7 @@ export class Saver {
   /** The logs whose progress has changed since the last save began. */
   readonly #changed = new Set<SavedLog>();
   #running: Promise<number> | undefined;
-  /** The save after the running one. Everybody who asks meanwhile shares it. */
+  /** The save that will start after the running one. All callers that arrive meanwhile share it. */
   #next: Promise<number> | undefined;
   #failure: Error | undefined;
 
@@ -45,12 +45,12 @@ export class Saver {
     return this.#failure !== undefined;
   }
 
-  /** An estimate of the memory of all that is not committed yet. It is above 0 whenever there is something to save. */
+  /** Estimated bytes of memory of all uncommitted changes. Above 0 whenever there is something to save. */
   get unsavedBytes(): number {
     return this.#rows.unsavedBytes + this.#changed.size + Number(this.#known.isChanged);
   }
 
-  /** The next save writes the progress of this log. */
+  /** Marks a log's progress as changed, so that the next save writes it. */
   touch(log: SavedLog): void {
     this.#changed.add(log);
   }
@@ -59,14 +59,17 @@ export class Saver {
     this.#changed.delete(log);
   }
 
-  /** Resolves when everything that was applied before the call is durable, with the number of slots of the last transaction. */
+  /**
+   * Resolves when everything applied before the call is durable, with the number of slots that the last transaction
+   * saved.
+   */
   save(): Promise<number> {
     if (this.#next !== undefined) return this.#next;
     if (this.#running === undefined) return this.#start();
     return (this.#next = this.#running.then(() => this.#start()));
   }
 
-  /** The replica cannot be used any more, and its owner must end the process. */
+  /** Marks the replica as unusable, and emits `failed`, on which its owner must end the process. */
   fail(error: Error): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
@@ -107,7 +110,7 @@ export class Saver {
       'unknown',
       error,
     );
-    // Another start does not repair damage, and the owner must know that.
+    // Pass `ReplicaDamage` on unwrapped, so that the owner knows that a restart will not help.
     this.fail(error instanceof ReplicaDamage ? error : failure);
     throw failure;
   }

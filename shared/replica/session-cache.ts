@@ -1,4 +1,6 @@
-/** Decides which logs keep their session tables in memory. There may be 100,000 logs, and one table may take 80 MB. */
+/**
+ * A least-recently-used cache of the session tables in memory. There may be 100,000 logs, and one table may take 80 MB.
+ */
 
 export interface Cached {
   /** Drops the table, unless the log is in the middle of a command. */
@@ -6,11 +8,17 @@ export interface Cached {
 }
 
 export class SessionCache {
-  /** The memory for all tables but the largest, which may take seconds to load, and would otherwise go whenever another log is used. */
+  /**
+   * Maximum bytes for all tables except the largest. That one is exempt, because it may take seconds to load and would
+   * otherwise be evicted whenever another log is used.
+   */
   bytesMax: number;
-  /** The load that has paused. Only one may, because its memory is not counted yet. */
+  /**
+   * The session table load that has yielded part-way. A partly loaded table's memory is not counted yet, so loads of
+   * other logs without a state machine finish this one before they continue.
+   */
   pausedLoad: Iterator<void> | undefined;
-  /** The bytes of each table, in the order of their last use. */
+  /** The size in bytes of each cached table, least recently used first. */
   readonly #tables = new Map<Cached, number>();
   #bytes = 0;
 
@@ -18,7 +26,10 @@ export class SessionCache {
     this.bytesMax = bytesMax;
   }
 
-  /** The log was used, and its table now has this many bytes. Tables that were unused the longest make room for it. */
+  /**
+   * Records a use of the log and the current size of its table. Evicts the least recently used tables if the cache is
+   * too full.
+   */
   touch(log: Cached, bytes: number): void {
     this.forget(log);
     this.#tables.set(log, bytes);
@@ -26,7 +37,7 @@ export class SessionCache {
     if (this.#bytes <= this.bytesMax) return;
     const [largest, largestBytes] = this.#tables.entries().reduce((a, b) => (b[1] > a[1] ? b : a));
     if (this.#bytes - largestBytes <= this.bytesMax) return;
-    // It frees a tenth more than it must, so that the search for the largest table is rare.
+    // Evict down to 90% of the limit, so that the search for the largest table runs rarely.
     for (const each of this.#tables.keys()) {
       if (each === log || this.#bytes - largestBytes <= 0.9 * this.bytesMax) return;
       if (each !== largest) each.unload();

@@ -1,4 +1,4 @@
-/** The rows of one store within a replica, with the fingerprint of what the present command has changed. */
+/** The rows of one store within a replica. It also tracks how the current command changes the store's fingerprint. */
 import { partOf, textOfBytes } from '../base/bytes.ts';
 import type { StoreRows } from '../kv/rows.ts';
 import { unpublishedEvents } from '../kv/state.ts';
@@ -16,7 +16,9 @@ import type { CheckedRow, Rows, RowView } from './rows.ts';
 export class ReplicaStoreRows implements StoreRows {
   readonly #rows: Rows;
   readonly #log: Progress;
-  /** What the command has `set` or deleted, sealed. It joins the rows of the replica at the command's end. */
+  /**
+   * The current command's `set` and `delete` calls, with checksums added. `commit` passes them to the replica's rows.
+   */
   readonly #pending = new Map<string, Change>();
   #difference = new RowSum(STORE_SUM);
 
@@ -52,7 +54,7 @@ export class ReplicaStoreRows implements StoreRows {
     return new Damage(this.#log.name, what);
   }
 
-  /** Ends a command. From now on, a save or a copy includes all that it has changed. */
+  /** Ends a command. From this call on, a save or a copy includes all of the command's changes. */
   commit(): void {
     for (const { key, value } of this.#pending.values()) this.#rows.putSealed(key, value);
     this.#pending.clear();
@@ -90,8 +92,8 @@ export class ReplicaStoreRows implements StoreRows {
 }
 
 /**
- * Divides the rows of a store into those of its finished commands, and the events that a command under way may have appended. Only
- * the first count for the fingerprint, a copy or a load.
+ * Splits a store's key range into the rows of finished commands, and the events that an unfinished command may have
+ * appended. The fingerprint, a copy and a load cover only the former.
  */
 export function divideStoreRows(
   rows: RowView,

@@ -1,6 +1,7 @@
 /**
- * One log in a replica. An entry is applied in memory and can be read at once; the next save brings it to the disk. A fault, such as
- * an entry that cannot be applied or a damaged row, stops this log and no other. A stopped log never goes on: a copy replaces it.
+ * One log in a replica. An entry is applied in memory and is readable at once; the next save writes it to the disk. A
+ * fault, such as a corrupt row or an entry that cannot be applied, stops only this log. A stopped `StoredLog` never
+ * resumes, but a copy can replace it.
  */
 import { seal } from './checksums.ts';
 import { Batch } from '../base/batch.ts';
@@ -38,34 +39,49 @@ export interface LogContext extends LoadOptions, StoreOptions {
   readonly cache: SessionCache;
   readonly machineOf: MachineOf;
   readonly commandBytesMax: number;
-  /** Session rows are written after this many slots. More means fewer writes, and a longer load. */
+  /**
+   * Session rows are written after this many slots. A higher value means fewer writes, but more entries to replay on
+   * loading.
+   */
   readonly saveSlots: number;
-  /** The logs that have rows which nobody needs any more. */
+  /** The logs that may have obsolete rows for `Replica.sweep` to delete. */
   readonly untidy: Set<StoredLog>;
   readonly emit: (event: ReplicaEvent) => void;
 }
 
-/** Session rows are also written after this many bytes of entries, and a batch pauses after its commands have read or written as many. */
+/**
+ * Session rows are also written after this many bytes of entries. Applying a batch yields after its commands have read
+ * or written this many bytes.
+ */
 const STEP_BYTES = 4 * 1024 * 1024;
-/** Checkpoints stay for this many slots after their entries have gone, so that a learner which is behind can still be compared. */
+/**
+ * Checkpoints of the latest this many slots outlive their entries, so that digests can still be compared with a lagging
+ * learner.
+ */
 const CHECKPOINTS_KEPT_SLOTS = 100_000;
 
 export class StoredLog {
   readonly progress: Progress;
   readonly machine: StoredMachine | undefined;
   readonly store: StoredStore | undefined;
-  /** All slots below are durable. */
+  /** All slots below this one are durable on this learner's disk. */
   held: number;
-  /** A start finds the reason again, if there still is one: a newer version may be able to continue. */
+  /**
+   * Why the log is stopped, if it is. This is not stored, so that a restart tries again: a newer version may be able to
+   * continue.
+   */
   stopped: Stopped | undefined;
-  /** Whether a load has just read the rows of the store, so that the next check need not. */
+  /** True if loading the store has just verified its rows, so that the next scan for damage can skip them. */
   isFreshlyLoaded = false;
-  /** Whether a command has begun and not ended. The session table and the digest count it only after its end. */
+  /** Whether a command is partly applied. The session table and the digest include it only once it has finished. */
   isInCommand = false;
   readonly #context: LogContext;
   #loaded: LoadedLog | undefined;
   #loading: Steps<void> | undefined;
-  /** The digest at the end of the log. It outlasts the session table, which may be slow to load. */
+  /**
+   * The digest at the end of the log, cached when the session table is evicted, because loading the table again may be
+   * slow.
+   */
   #endDigest: Uint8Array | undefined;
   #isClosed = false;
 
@@ -79,7 +95,10 @@ export class StoredLog {
     this.store = isStoreLog(progress.name) ? new StoredStore(rows, progress, context) : undefined;
   }
 
-  /** Slots that can no longer be read do not count. Nothing of a damaged log is held, because no learner could copy it (R16). */
+  /**
+   * The log's positions, capped at the slot where it stopped. A damaged log reports `held` as 0, because no learner
+   * could copy it from here (R16).
+   */
   get status(): LogProgress {
     const { name, first, bytes, next, source } = this.progress;
     const end = this.stopped?.slot ?? Infinity;
@@ -87,7 +106,7 @@ export class StoredLog {
     return { log: name, first, bytes, next: Math.min(next, end), held, source };
   }
 
-  /** Whether the effect of its entries is in rows, also if this learner lacks the module of the state machine. */
+  /** Whether the log belongs to a state machine or a store, even one whose module this learner lacks. */
   get hasRows(): boolean {
     return this.machine !== undefined || this.progress.name.startsWith(MACHINE_LOG_PREFIX);
   }
@@ -99,11 +118,12 @@ export class StoredLog {
     return this.#loaded;
   }
 
-  /** Brings the session table into memory, with pauses. Damage stops the log. Several callers may share the work. */
+  /** Loads the session table, yielding now and then. Damage stops the log. Concurrent callers share the same load. */
   *load(): Generator<void, void> {
     const { cache } = this.#context;
     while (this.#loaded === undefined && !this.#isClosed && this.stopped?.isDamaged !== true) {
-      // The first step is all that most logs need. After it, a plain log finishes the load that has paused before it does its own.
+      // Most logs load in their first step. One that needs more, and has no state machine, first helps to finish
+      // `cache.pausedLoad`, so that many large tables are not partly loaded at once.
       const other = this.#loading === undefined || this.hasRows ? undefined : cache.pausedLoad;
       const own = (this.#loading ??= this.#loadSessions());
       const steps = other ?? own;
@@ -114,7 +134,10 @@ export class StoredLog {
     }
   }
 
-  /** Loads it without pauses if need be. Returns undefined if the log is damaged. */
+  /**
+   * Returns the session table and digest, loading them without yielding if necessary. Returns undefined if the log is
+   * damaged.
+   */
   loadAtOnce(): LoadedLog | undefined {
     if (this.#loaded === undefined && this.stopped?.isDamaged !== true)
       atOnce((this.#loading ??= this.#loadSessions()));
@@ -152,7 +175,7 @@ export class StoredLog {
     this.#context.cache.forget(this);
   }
 
-  /** Builds the index of its store, with pauses. Damage stops the log. One call at a time. */
+  /** Builds the index of the log's store, yielding now and then. Damage stops the log. Calls must not overlap. */
   *loadStore(): Generator<void, void> {
     if (this.store?.needsLoad !== true || this.#isOver()) return;
     try {
@@ -174,12 +197,14 @@ export class StoredLog {
     if (first !== log.next)
       return void this.#stopForDamage(new Damage(log.name, `goes on at slot ${log.next}, not ${first}`));
     const values = given.values();
-    // A length can be encoded in more bytes than necessary, which must not affect the digest.
+    // Re-encode the batch if a length prefix uses more bytes than necessary, so that the framing cannot affect the
+    // digest.
     const batch =
       values.reduce((sum, value) => sum + framedSize(value), 0) === given.bytes.length ? given : Batch.of(values);
     let [slot, at, pauseAt] = [first, 0, rows.workBytes + STEP_BYTES];
     let exceptions = new Map<number, Applied>();
-    // A save may come at any pause, so the entries that are applied by then are recorded first.
+    // Writes the entries applied so far as a batch row. This must run before every yield, because a save may happen
+    // there.
     const record = (): void => {
       if (slot === log.next) return;
       const [key, part] = [keys.batch(log.number, log.next), batch.slice(log.next - first, slot - first)];
@@ -228,7 +253,10 @@ export class StoredLog {
     cache.touch(this, loaded.sessions.bytes);
   }
 
-  /** What an entry means beyond the session table. */
+  /**
+   * Returns the work that an entry needs besides updating the session table: running its command, or rehashing the
+   * rows. Returns undefined if there is none, as for a duplicate.
+   */
   #workFor(
     entry: Entry,
     sessions: Sessions,
@@ -263,7 +291,7 @@ export class StoredLog {
 
   // ── digests ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Whether `digest` is at hand without a load. */
+  /** Whether `digest` can return without loading the session table. */
   get hasDigest(): boolean {
     return this.#loaded !== undefined || this.#endDigest !== undefined;
   }
@@ -282,8 +310,8 @@ export class StoredLog {
   // ── dropping old entries ───────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Drops the entries below a slot, and then the oldest until at most `bytesMax` are left, but none from `upTo` on. What a load needs
-   * stays. Returns false if more could go once the log is loaded.
+   * Drops the entries below `below`, then the oldest until at most `bytesMax` bytes are left, but none from `upTo` on.
+   * Entries that a load must replay are kept. Returns false if more could be dropped once the log is loaded.
    */
   keep(below: number, bytesMax: number, upTo: number, rowsMax: number): boolean {
     const { rows, saver, untidy } = this.#context;
@@ -301,7 +329,7 @@ export class StoredLog {
     return possible === wanted;
   }
 
-  /** Removes up to `rowsMax` rows that nobody needs any more, and returns how many. */
+  /** Deletes at most `rowsMax` obsolete rows, and returns how many. */
   tidy(rowsMax: number): number {
     const { rows, saver, checkpoints } = this.#context;
     const { number, first, checkpoint, sum, requestsFrom } = this.progress;
@@ -312,7 +340,7 @@ export class StoredLog {
     removed += rows.remove([from as Uint8Array, below as Uint8Array], rowsMax - removed);
     if (requestsFrom > 0)
       removed += rows.remove([keys.request(number, 0), keys.request(number, requestsFrom)], rowsMax - removed);
-    // A store that was converted leaves the rows of its old layout behind.
+    // A store that was converted to the current layout still has its old rows, of kind `machine`, to delete.
     return sum.version === STORE_SUM
       ? removed + rows.remove(keys.ofLog(KINDS.machine, number), rowsMax - removed)
       : removed;
@@ -320,7 +348,10 @@ export class StoredLog {
 
   // ── faults ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Takes an error from reading the log's rows, and returns the one for the caller. Damage stops the log, unless the log can drop it. */
+  /**
+   * Handles an error from reading the log's rows, and returns the error for the client. Damage stops the log, unless it
+   * affects only old entries that can be dropped.
+   */
   onReadError(error: unknown): unknown {
     if (this.#isClosed || !(error instanceof Damage || error instanceof ReplicaDamage)) return error;
     if (error instanceof ReplicaDamage || !this.#dropDamagedEntries(error.below))
@@ -329,7 +360,9 @@ export class StoredLog {
     return new SynodError('UNAVAILABLE', `${what}, so it dropped those below slot ${error.below}. Try again`);
   }
 
-  /** The first reason counts, unless a later one `supersedes` it. All slots below `slot` can still be read. */
+  /**
+   * Stops the log; the slots below `slot` stay readable. The first reason is kept, unless a later one `supersedes` it.
+   */
   stop(reason: string, isDamaged = false, slot = this.progress.next, stack?: string): Stopped {
     const stopped = { log: this.progress.name, slot, reason, isDamaged, ...(stack !== undefined && { stack }) };
     if (this.stopped === undefined || supersedes(stopped, this.stopped)) this.stopped = stopped;
@@ -338,7 +371,7 @@ export class StoredLog {
     return this.stopped;
   }
 
-  /** The log was ended or replaced. Work that is under way ends at its next step. */
+  /** Releases a log that was ended or replaced. Running work on it stops at its next step. */
   close(): void {
     this.#isClosed = true;
     this.#context.untidy.delete(this);
@@ -349,7 +382,10 @@ export class StoredLog {
     return this.#isClosed || this.stopped !== undefined;
   }
 
-  /** The index may hold a part of a command that did not end. The rows do not. */
+  /**
+   * Frees the session table and the store's index. The index may contain part of an unfinished command, which the saved
+   * state does not.
+   */
   #free(): void {
     this.#dropSessions();
     this.store?.close();
@@ -359,7 +395,11 @@ export class StoredLog {
     while (!this.#isOver() && steps.next().done !== true) yield;
   }
 
-  /** The rows of a state machine say all that its entries said, and nobody reads old probes. No other learner may have the entries. */
+  /**
+   * Tries to recover from damage by dropping the entries below `below`, and returns whether it did. This is safe for a
+   * state machine, whose rows hold the effect of those entries, and for probe logs, whose old entries nobody reads. It
+   * avoids waiting for a copy that perhaps no other learner can give.
+   */
   #dropDamagedEntries(below: number): boolean {
     const log = this.progress;
     if (below <= log.first) return true;
@@ -381,7 +421,7 @@ export class StoredLog {
   #stopInEntry(slot: number, error: unknown): void {
     if (error instanceof Damage || error instanceof ReplicaDamage) return void this.#stopForDamage(error);
     if (error instanceof UnknownEntry) return void this.stop(error.message);
-    // The error of a module may quote the whole command.
+    // Shorten the message, because a module's error may quote the whole command.
     const what = shortened(`slot ${slot} of log "${this.progress.name}" cannot be applied: ${messageOf(error)}`, 800);
     if (error instanceof TooLarge) return void this.stop(what);
     const stack = this.machine && framesOf(error);
@@ -391,7 +431,7 @@ export class StoredLog {
   }
 }
 
-/** No learner of this version can apply the entry. */
+/** An entry that is malformed or of an unknown kind, so that no learner of this version can apply it. */
 class UnknownEntry extends Error {}
 
 function readEntry(log: string, slot: number, bytes: Uint8Array): Entry {
@@ -406,7 +446,9 @@ function readEntry(log: string, slot: number, bytes: Uint8Array): Entry {
   throw new UnknownEntry(`slot ${slot} of log "${log}" holds ${why}`);
 }
 
-/** The stack of an error without its message, which may quote the whole command. A module may throw anything. */
+/**
+ * Returns an error's stack frames without its message, which may quote the whole command. A module may throw any value.
+ */
 function framesOf(error: unknown): string | undefined {
   try {
     const frames = (error as Error).stack?.match(/^ +at .*$/gm)?.join('\n');

@@ -11,7 +11,7 @@ import type { Progress } from './progress.ts';
 import { DAMAGED } from './rows.ts';
 import type { Rows } from './rows.ts';
 
-/** The rows that a command has changed are read between pauses in groups of this many. */
+/** While it updates the fingerprint after a command, `apply` yields after this many changed rows. */
 const READ_AT_ONCE = 1_000;
 
 type Machine = Pick<StateMachine, 'apply'> & Partial<StateMachine>;
@@ -30,12 +30,12 @@ export class StoredMachine {
     this.#commandBytesMax = commandBytesMax;
   }
 
-  /** The memory of the command that has paused. */
+  /** Bytes of memory held by the command in progress, or 0 if there is none. */
   get commandBytes(): number {
     return this.#draft === undefined ? 0 : this.#draft.memoryBytes + this.#draft.handedOutBytes;
   }
 
-  /** The changes of the command become visible together, in its last step. If it throws, there are none. */
+  /** Runs a command. Its changes become visible together, in the last step. If the machine throws, nothing changes. */
   *apply(command: Uint8Array): Generator<void, Uint8Array> {
     const draft = (this.#draft = new Draft(this.#rows, this.#log, this.#commandBytesMax));
     try {
@@ -70,15 +70,15 @@ export class StoredMachine {
   }
 }
 
-/** Lends the rows of a log's state machine to `read`. */
+/** Calls `read` with the rows of a log's state machine, which are valid only during the call. */
 export function viewMachine<T>(rows: Rows, log: Progress, read: (rows: ReadableRows) => T): T {
   const draft = new Draft(rows, log);
   return draft.lend(() => read(draft));
 }
 
 /**
- * Reads all rows of a state machine, and throws `Damage` unless they have its fingerprint: no checksum shows that a row is missing.
- * The rows are also added to `renewed`, if it is given.
+ * Reads all rows of a state machine, and throws `Damage` unless they match its fingerprint. This finds missing rows,
+ * which per-row checksums cannot. If `renewed` is given, the rows are also added to that sum.
  */
 export function* verifyMachineRows(rows: Rows, log: Progress, renewed?: RowSum): Steps<void> {
   const found = new RowSum(log.sum.version);

@@ -22,7 +22,7 @@ export interface StoreOptions extends ConversionLimits {
 }
 
 export class StoredStore {
-  /** Undefined until the store is loaded, and until its log has a command of the present version. */
+  /** Undefined until the store is loaded and its log has had a command in the current format. */
   state: StoreState | undefined;
   readonly #replicaRows: Rows;
   readonly #rows: ReplicaStoreRows;
@@ -42,14 +42,14 @@ export class StoredStore {
     return version !== STORE_SUM && high + low > 0;
   }
 
-  /** It needs no load. */
+  /** The store's revision, which is available without loading the store. */
   get revision(): number {
     if (this.isOld) return this.#oldStore().revision;
     const row = this.needsLoad ? this.#rows.get(HEAD_KEY) : undefined;
     return (this.state?.head ?? (row === undefined ? newHead() : decodeHead(row))).revision;
   }
 
-  /** What a conversion that is under way has yet to take. */
+  /** The memory and disk space that a running conversion from the old layout still needs. */
   get claim(): Room | undefined {
     return this.#old?.claim?.();
   }
@@ -58,7 +58,7 @@ export class StoredStore {
     return this.state === undefined && this.#log.sum.version === STORE_SUM;
   }
 
-  /** Reads all rows. Throws `Damage` unless they are intact and have the fingerprint of the log. */
+  /** Builds the index from all rows. Throws `Damage` unless they are intact and match the log's fingerprint. */
   *load(): Generator<void, void> {
     const [rows, log] = [this.#replicaRows, this.#log];
     const { finished, unfinished } = divideStoreRows(rows, log);
@@ -71,23 +71,26 @@ export class StoredStore {
         state.loadRow(partOf(key, PREFIX_BYTES), value);
       });
     if (!found.equals(log.sum)) throw new Damage(log.name, ROWS_DIFFER);
-    // This comes after the check, because without its head a damaged store would take all its events for unfinished ones.
+    // Delete the events of an unfinished command only after the fingerprint check. If the head row were lost, all
+    // events would look unfinished.
     const leftBehind: Uint8Array[] = [];
     for (const span of unfinished) yield* rows.scan(...span, ({ key }) => leftBehind.push(key));
     for (const key of leftBehind) rows.put(key, undefined);
     this.state = state;
   }
 
-  /** Returns undefined for a command of an earlier version, for whose result nobody waits. */
+  /** Applies one command. Returns undefined for a command in an old format, because no client waits for its result. */
   *apply(payload: Uint8Array): Generator<void, Outcome | undefined> {
     const command = decodeCommand(payload);
     if (command === undefined) {
-      // After the conversion, such a command has no effect. The learner that proposed it was stopped before it could answer.
+      // An old-format command has no effect once the store is converted. That is safe, because the learner that
+      // proposed it was stopped before it could respond.
       if (this.state === undefined) yield* this.#oldStore().apply(payload);
       return undefined;
     }
     const lastRevision = this.#options.lastRevision(this.#log.name);
-    // A command beyond the end of a restore saves no head, without which the converted store would look damaged.
+    // If a restore has already reached its target revision, do not convert. The ignored command would write no head
+    // row, and without one the converted store would look damaged.
     if (this.state === undefined && this.revision >= lastRevision) return undefined;
     const state = this.state ?? (yield* this.convert());
     const outcome = yield* applyCommand(state, command, lastRevision);
@@ -95,14 +98,17 @@ export class StoredStore {
     return outcome;
   }
 
-  /** Gives the log a store of the present layout, with whatever earlier commands have stored. It counts only with the next `#commit`. */
+  /**
+   * Builds a store in the current layout from the old rows, if any. The result takes effect only with the next
+   * `#commit`.
+   */
   *convert(): Steps<StoreState> {
     const state = new StoreState(this.#rows);
     yield* this.#oldStore().convertInto(state, this.#options);
     return state;
   }
 
-  /** Frees the index, and ends the reads that are under way. */
+  /** Frees the index, and aborts the reads in progress. */
   close(): void {
     this.state?.close();
     this.state = this.#old = undefined;

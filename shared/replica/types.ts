@@ -1,9 +1,9 @@
 /**
- * The data of a learner: chosen batches, the session table of every log (R12), a chain of digests (R11), its records about acceptors
- * (R5), and its identity.
+ * The types of a learner's stored data: chosen batches, each log's session table (R12) and digests (R11), records about
+ * acceptors (R5), and the learner's identity.
  *
- * Below the slot `next` of a log, entries are applied and can be read. Below `held`, they are on disk and survive a loss of power. Only
- * `held` may be reported to acceptors. Below `first`, entries are gone.
+ * A log has three positions. Entries below `next` are applied and readable. Entries below `held` are also durable, so
+ * they survive a power loss; only `held` may be reported to acceptors. Entries below `first` have been dropped.
  */
 import type { Outcome } from '../kv/apply.ts';
 import type { Batch } from '../base/batch.ts';
@@ -30,28 +30,30 @@ export interface LogProgress {
   readonly log: string;
   /** The first slot that can be read. */
   readonly first: number;
-  /** Bytes of its stored entries. */
+  /** Bytes of the log's stored entries. */
   readonly bytes: number;
-  /** All slots below are applied. */
+  /** All slots below this one are applied. */
   readonly next: number;
-  /** All slots below are durable. */
+  /** All slots below this one are durable on this learner's disk. */
   readonly held: number;
-  /** The learner whose state this is a copy of, until others have confirmed it; otherwise 0. */
+  /**
+   * The id of the learner from which this log was copied, until other learners have confirmed its digest; otherwise 0.
+   */
   readonly source: number;
 }
 
 /** A log that is stopped at this learner. All others continue. */
 export interface Stopped {
   readonly log: string;
-  /** The slots below are sound and can still be read. */
+  /** The slots below this one are intact and can still be read. */
   readonly slot: number;
-  /** The cause, and what to do, for people. */
+  /** A message for the operator, with the cause and the remedy. */
   readonly reason: string;
-  /** Where its state machine has thrown, for the learner's log. */
+  /** The stack frames of the state machine's exception, for the learner's log output. */
   readonly stack?: string;
   /** The data of the log is damaged here: it can be replaced by a copy from another learner. */
   readonly isDamaged?: boolean;
-  /** This learner has as many logs as it may, and nothing of this one. */
+  /** The learner has reached its limit of logs, and stores nothing of this one. */
   readonly isFull?: boolean;
   /** The log was ended, and nothing of it is left. */
   readonly isEnded?: boolean;
@@ -68,16 +70,16 @@ export interface StoredEntry {
 }
 
 export interface ReadLimits {
-  /** Slots at most. */
+  /** Maximum number of slots to read. */
   readonly slots: number;
-  /** Stops once the entries have this many bytes. At least one entry is read. */
+  /** Reading stops once the entries total this many bytes. At least one entry is read. */
   readonly bytes: number;
 }
 
 /** What a state machine returned, or what a command has done to a store. */
 export type CommandResult = Uint8Array | Outcome;
 
-/** What a replica tells its listeners. */
+/** The events that a replica emits to its listeners. */
 export type ReplicaEvent =
   /** A command of a state machine took effect, and its changes can be read. */
   | {
@@ -87,11 +89,11 @@ export type ReplicaEvent =
       readonly command: Command;
       readonly result: CommandResult;
     }
-  /** More of a log is durable. */
+  /** The log is durable below the slot `held`. */
   | { readonly kind: 'held'; readonly log: string; readonly held: number }
-  /** Damage has cost a state machine its entries below a slot. The log goes on. */
+  /** A log's old entries below `below` were dropped because some were corrupt. The log continues. */
   | { readonly kind: 'dropped'; readonly log: string; readonly below: number }
-  /** May come more than once for a log. */
+  /** A log has stopped. This may be emitted more than once for the same log. */
   | { readonly kind: 'stopped'; readonly stopped: Stopped }
-  /** Comes once. The owner must end the process. */
+  /** The whole replica has failed, and its owner must end the process. This is emitted once. */
   | { readonly kind: 'failed'; readonly error: Error };

@@ -1,4 +1,7 @@
-/** One open file of LMDB. When a smaller one has taken its place (`shrinking.ts`), it stays open for those who still read it. */
+/**
+ * One open LMDB file. After a smaller file has replaced it (`shrinking.ts`), it stays open until its last reader
+ * finishes.
+ */
 import { open } from 'lmdb';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { briefPart } from '../../base/bytes.ts';
@@ -10,18 +13,21 @@ import type { Change, FileUse } from '../disk.ts';
  */
 export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
 
-/** What lmdb-js makes of its options `keyEncoder` and `encoder`. */
+/**
+ * Overrides for the internal fields that lmdb-js derives from `keyEncoder` and `encoder`, so that reads do not copy
+ * values.
+ */
 const LENDING = { readKey: briefPart, decoder: { decode: (bytes: Uint8Array) => bytes }, decoderCopies: true };
 
-/** What LMDB says of itself; its types leave that open. `free` is the tree that lists the free pages. */
+/** The result of `getStats`, which lmdb-js leaves untyped. `free` describes the tree that lists the free pages. */
 type Stats = Record<'root' | 'free', Record<'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>> &
   Record<'pageSize' | 'lastPageNumber', number>;
 
 export class DataFile {
   readonly db: RootDatabase<Uint8Array, Uint8Array>;
   /**
-   * The same file for readers who copy a value themselves: it lies in a buffer of lmdb-js until the next read. The
-   * copies that lmdb-js makes take longer than the search.
+   * A handle to the same file whose values are borrowed: each lies in an lmdb-js buffer until the next read. The copy
+   * that lmdb-js normally makes takes longer than the lookup, so callers copy values themselves when they must.
    */
   readonly lending: RootDatabase<Uint8Array, Uint8Array>;
   #readers = 0;
@@ -33,7 +39,7 @@ export class DataFile {
       overlappingSync: false,
       ...options,
       ...FREE_PAGE_OPTIONS,
-      // A dot in the folder's name must not make it a file's.
+      // By default, lmdb-js treats a path with a dot in it as a file instead of a directory.
       noSubdir: false,
       encoding: 'binary',
       keyEncoding: 'binary',
@@ -47,7 +53,8 @@ export class DataFile {
     await db.batch(() => {
       let handled: Promise<unknown> | undefined;
       for (const { key, value } of changes) {
-        // One promise answers for the whole batch; those of its parts end with it.
+        // The batch's promise reports any failure. Silence the promises of the single writes, which are rejected with
+        // it.
         const part = value === undefined ? db.remove(key) : db.put(key, value);
         if (part !== handled) part.catch(() => undefined);
         handled = part;
@@ -68,7 +75,7 @@ export class DataFile {
     return this.#readers > 0;
   }
 
-  /** Each call needs an `endRead`. */
+  /** Registers a reader, which keeps the file open. Pair each call with `endRead`. */
   beginRead(): void {
     this.#readers++;
   }
@@ -83,7 +90,9 @@ export class DataFile {
   }
 }
 
-/** LMDB keeps the reason of a failed commit behind its error, as a promise that is rejected. */
+/**
+ * Returns the real cause of a failed commit, which lmdb-js attaches to its error as the rejected promise `commitError`.
+ */
 export function reasonOf(error: unknown): Promise<unknown> {
   const { commitError } = error as { readonly commitError?: Promise<never> };
   return commitError === undefined ? Promise.resolve(error) : commitError.catch((reason: unknown) => reason);

@@ -1,9 +1,11 @@
 /**
- * The disk of a replica, in LMDB.
+ * The disk of a replica, in LMDB. A "head" is one of LMDB's meta pages, which point to the root of a transaction.
  *
- * - The pages of a transaction are synced before the head that names them is written (R4). With lmdb-js's default, `overlappingSync`,
- *   a restart after a failed sync would go on from pages that are only in the page cache, and that the kernel never writes again.
- * - LMDB cannot repeat a transaction that it could not write. So on a full disk, a transaction waits before it begins.
+ * - A transaction's pages are synced before its head is written (R4). With lmdb-js's default, `overlappingSync`, a
+ *   restart after a failed sync would continue from pages that are only in the page cache, and that the kernel never
+ *   writes again.
+ * - LMDB cannot retry a transaction that it failed to write. So on a full disk, a transaction waits for space before it
+ *   begins.
  */
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,25 +27,36 @@ import { removeDraft, Shrinking, STEP_BYTES } from './shrinking.ts';
 export interface LmdbDiskOptions {
   readonly folder: string;
   readonly isReadOnly?: boolean;
-  /** Takes a file with an early head (`hasEarlyHead`) back to its last synced transaction. Close it again without a write. */
+  /**
+   * Rolls a file with an unsynced head (`hasEarlyHead`) back to its last synced transaction. Close the disk without
+   * writing.
+   */
   readonly rollsBack?: boolean;
-  /** It is told why transactions wait for space, and undefined when they go on. Default: none waits, and each fails. */
+  /**
+   * Called with the reason when a transaction starts to wait for disk space, and with undefined when it continues.
+   * Without this callback, the transaction fails instead of waiting.
+   */
   readonly onFull?: (why: string | undefined) => void;
-  /** It is told that `shrink` has put another file in the place of `data.mdb`. */
+  /** Called after `shrink` has replaced `data.mdb` with another file. */
   readonly onReplaced?: () => void;
 }
 
 /** The reserve is this many bytes, or a quarter of the disk if that is less. */
 const RESERVE_BYTES = 256 * 1024 * 1024;
-/** A transaction begins only with this much space beyond twice its rows, for the pages that LMDB copies. */
+/**
+ * A transaction begins only if twice the size of its rows plus this many bytes are free, because LMDB copies the pages
+ * that it changes.
+ */
 const TRANSACTION_BYTES = 1024 * 1024;
 const WAIT_MS = 500;
-/** LMDB makes a folder and two files when it opens a new replica, and ends the process if it cannot. */
+/**
+ * The inodes that a new replica needs: a directory and two files. LMDB crashes the process if it cannot create them.
+ */
 const NEW_FILES = 3;
 const LMDB_KEY_BYTES_MAX = 1_978;
 /** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_PROBLEM. */
 const DAMAGE_CODES = [-30_797, -30_796, -30_779];
-/** MDB_BAD_TXN: an earlier step of the transaction has failed, and LMDB does not say why. */
+/** MDB_BAD_TXN: an earlier step of the transaction has failed, and LMDB does not report why. */
 const BAD_TXN = -30_782;
 const DAMAGE_HINT =
   '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data folder away';
@@ -56,29 +69,33 @@ export class LmdbDisk implements RowDisk {
   #shrinking: Shrinking | undefined;
   #writing: Promise<unknown> | undefined;
   #snapshots = 0;
-  /** The size of the file when the oldest of them began. */
+  /** The size of the file when the number of open snapshots last rose from zero. */
   #bytesAtSnapshot = 0;
-  /** An earlier process may have ended while it wrote its last head. The first transaction of this one brings that to the disk. */
+  /**
+   * Whether this process has committed a transaction. Until it has, the last head of a crashed predecessor may be
+   * unsynced.
+   */
   #hasWritten = false;
   #isClosed = false;
 
   constructor(options: LmdbDiskOptions) {
     this.#options = options;
     const { folder, isReadOnly = false, rollsBack = false } = options;
-    // LMDB maps its files into memory, and a page for which there is no space would end the process without a word.
+    // Check for space first. LMDB maps its files into memory, and touching a page that the disk has no room for kills
+    // the process without a message.
     if (!isReadOnly && lockFileBytes(folder) === 0 && (this.#freeBytes < TRANSACTION_BYTES || !this.#hasFreeFiles))
       throw new SynodError('RESOURCE_EXHAUSTED', `the learner's replica cannot be opened: ${fullText(folder)}`);
     try {
       checkLmdbFiles(folder, isReadOnly);
       if (!isReadOnly) removeDraft(folder);
       if (!isReadOnly) fillLockFile(folder);
-      // LMDB knows the last synced transaction of a file with an early head only in the mode that wrote it.
+      // To find the last synced transaction behind an unsynced head, LMDB must run in the mode that wrote the head.
       const sync = { overlappingSync: rollsBack, safeRestore: rollsBack };
       this.#live = new DataFile(folder, { readOnly: isReadOnly, ...sync });
     } catch (error) {
       if (error instanceof SynodError) throw error;
       const why = diskErrorText(error, folder);
-      // What is wrong with the disk, or with the rights to a file, says nothing against the replica.
+      // A disk or permission error does not mean that the replica is corrupt, so it is not reported as DATA_LOSS.
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's replica in ${folder} cannot be opened: ${why}`, 'none', error);
     }
@@ -98,7 +115,10 @@ export class LmdbDisk implements RowDisk {
     return this.#read(this.#live, { start: from, end: below });
   }
 
-  /** Every row, in the order in which it lies in the tree. A range would end at a key that has changed to a greater one. */
+  /**
+   * Iterates over every row in tree order. This has no upper bound, because a corrupt key above the bound would end the
+   * iteration early.
+   */
   all(): Iterable<Row> {
     return this.#read(this.#live, { start: keys.identity() });
   }
@@ -110,7 +130,7 @@ export class LmdbDisk implements RowDisk {
 
   snapshot(): DiskSnapshot {
     const file = this.#live;
-    // The transaction that all reads share may have begun before the last commit.
+    // Renew the read transaction that lmdb-js shares between reads, because it may predate the last commit.
     file.db.resetReadTxn();
     const transaction = file.db.useReadTransaction();
     const freeAtFirst = this.#freeBytes;
@@ -120,7 +140,8 @@ export class LmdbDisk implements RowDisk {
     return {
       get: (key) => this.#reading(() => file.lending.get(key, { transaction })),
       range: (start, end) => this.#read(file, { start, end, transaction }),
-      // It ends before stores refuse writes, unless the disk was that full already.
+      // Give up the snapshot before free space falls to the reserve, where stores refuse writes. If the disk was
+      // already that full, allow it a quarter of what was free.
       isTooCostly: () => this.#freeBytes < Math.min(1.25 * this.space.reserve, 0.75 * freeAtFirst),
       close: () => {
         if (!isOpen) return;
@@ -156,7 +177,10 @@ export class LmdbDisk implements RowDisk {
     }
   }
 
-  /** LMDB finds only damage to its own pages, which hold the rows of any log. */
+  /**
+   * Converts an LMDB error to `ReplicaDamage`. LMDB detects only damage to its own pages, and a page may hold rows of
+   * any log.
+   */
   #readError(error: unknown): unknown {
     const isOfLmdb = typeof (error as { readonly code?: unknown } | undefined)?.code === 'number';
     return isOfLmdb ? new ReplicaDamage(this.#options.folder, messageOf(error), error) : error;
@@ -173,7 +197,7 @@ export class LmdbDisk implements RowDisk {
     const { folder, isReadOnly, onFull } = this.#options;
     if (isReadOnly === true) throw new WriteFailure(`${folder} is open only for reading`);
     if (changes.length === 0) return;
-    // Such a key was never written, so it was read from a damaged page.
+    // An overlong key cannot have been written, so it must have been read from a corrupt page.
     if (changes.some(({ key }) => key.length > LMDB_KEY_BYTES_MAX))
       throw new ReplicaDamage(folder, 'a key is longer than LMDB allows');
     const bytes = changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
@@ -189,7 +213,8 @@ export class LmdbDisk implements RowDisk {
   async flush(): Promise<void> {
     if (this.#options.isReadOnly === true) return;
     const identity = this.#hasWritten ? undefined : this.#reading(() => this.#live.db.get(keys.identity()));
-    // Nothing but damage can spoil a transaction of one small row.
+    // Rewrite the identity row to force a sync of what an earlier process wrote. Only corruption can make a transaction
+    // of one small row fail, so BAD_TXN counts as damage here.
     if (identity !== undefined && this.#hasSpaceFor(0))
       await this.#write([{ key: keys.identity(), value: identity }], [...DAMAGE_CODES, BAD_TXN]);
     await this.#live.db.flushed;
@@ -209,7 +234,7 @@ export class LmdbDisk implements RowDisk {
       await written;
       this.#hasWritten = true;
     } catch (error) {
-      // Only a write reads the list of free pages, so damage there shows in no read.
+      // A write can be the first to reveal corruption, because reads never touch LMDB's list of free pages.
       const reason = await reasonOf(error);
       const { code = 0 } = (reason ?? {}) as { readonly code?: number };
       if (damageCodes.includes(code)) throw new ReplicaDamage(folder, messageOf(reason), error);
@@ -220,11 +245,12 @@ export class LmdbDisk implements RowDisk {
 
   // ── space ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Free pages of the file count half, because they may lie too far apart for a large value. */
+  /** Free pages within the file count only half, because they may be too fragmented for a large value. */
   get space(): Space {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
     const use = this.fileUse;
-    // A file that grows under a snapshot has no free pages but those that the snapshot still reads.
+    // If the file has grown while a snapshot is open, its free pages are all pinned by that snapshot and cannot be
+    // reused.
     const isPinned = this.#snapshots > 0 && sizeOf(use) > this.#bytesAtSnapshot;
     return { left: free + (isPinned ? 0 : use.free / 2), reserve: Math.min(RESERVE_BYTES, total / 4) };
   }
@@ -281,7 +307,10 @@ export class LmdbDisk implements RowDisk {
     if (!old.isRead) await closed;
   }
 
-  /** The rest of the copy must fit beside the file, and must not be what makes stores refuse writes. */
+  /**
+   * Throws unless the rest of the copy fits on the disk without using up the reserve, which would make stores refuse
+   * writes.
+   */
   #requireSpaceToShrink(): void {
     if (this.#isClosed) throw new SynodError('CANCELLED', 'the replica is closed');
     const needed = Math.max(0, this.fileUse.used - (this.#shrinking?.file.use.used ?? 0)) + STEP_BYTES;

@@ -1,6 +1,8 @@
 /**
- * The files of an LMDB store, looked at before LMDB opens them. LMDB maps its file into memory and takes it for whole: a copy that was
- * cut off, a file of another program, or one that cannot be opened would end the process without a word.
+ * Inspects LMDB's files before LMDB opens them. LMDB maps its data file into memory and trusts it, so a truncated file,
+ * another program's file, or one that cannot be opened would crash the process without a message.
+ *
+ * A "head" is one of LMDB's meta pages (`MDB_meta`), which point to the root of a transaction.
  */
 import { accessSync, closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { endianness } from 'node:os';
@@ -12,9 +14,9 @@ import { isThere } from '../../process/files.ts';
 
 const MAGIC = 0xbeefc0de;
 const VERSION = 2;
-/** The flag of a page that holds a head. */
+/** The page flag that marks a meta page (a "head"). */
 const HEAD_KIND = 0x08;
-/** Where the fields of a head stand in the first bytes of its page: numbers of this machine's order and 64 bits (`MDB_meta`). */
+/** Byte offsets of the fields of a meta page (`MDB_meta`), for 64-bit machines. The fields are in native byte order. */
 const AT = {
   kind: 18,
   magic: 24,
@@ -25,19 +27,21 @@ const AT = {
   transaction: 152,
   end: 160,
 } as const;
-/** Within a tree: how many pages it has of each kind, and which one is its root. No root: all bits are set. */
+/**
+ * Byte offsets within a tree's descriptor: its three page counts, and its root page, which is `NO_PAGE` if it is empty.
+ */
 const IN_TREE = { pages: [8, 16, 24], root: 40 } as const;
 const NO_PAGE = 2n ** 64n - 1n;
-/** The flag of a head that was written before its pages were synced (`MDB_OVERLAPPINGSYNC`). */
+/** The flag of a meta page that was written before its transaction was synced (`MDB_OVERLAPPINGSYNC`). */
 const EARLY = 0x1000;
 const ENCRYPTED = 0x2000;
-/** The first pages hold heads. */
+/** The number of meta pages at the start of the file. */
 const HEAD_PAGES = 2n;
 const PAGE_BYTES_MAX = 65_536;
 
 /**
- * Throws DATA_LOSS, with what to do, where the store's file is not whole, and the error of the system where LMDB could not open what it
- * needs. Nothing is changed.
+ * Throws DATA_LOSS, with advice, if the data file is truncated or not an LMDB file. Throws the system's error if LMDB
+ * would fail to open its files. Changes nothing.
  */
 export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
   if (!isThere(folder)) return;
@@ -49,11 +53,12 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
     return fd;
   };
   try {
-    // All at once, and the store's file twice, as LMDB has them: so many more files can be opened.
+    // Hold as many descriptors at once as LMDB will (the lock file, and the data file twice), to check that enough are
+    // available.
     try {
       tryOpen('lock.mdb', 'r+');
     } catch (error) {
-      // LMDB reads a read-only file system without this file.
+      // On a read-only file system, LMDB works without the lock file.
       if (!isReadOnly || diskErrorCode(error) !== 'EROFS') throw error;
     }
     tryOpen('data.mdb', 'r');
@@ -65,7 +70,7 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
   }
 }
 
-/** Throws NOT_FOUND if the folder has no store, and FAILED_PRECONDITION if that cannot be seen or its file cannot be read. */
+/** Throws NOT_FOUND if the directory has no `data.mdb`, and FAILED_PRECONDITION if the file is inaccessible. */
 export function requireReplicaIn(folder: string): void {
   try {
     accessSync(join(folder, 'data.mdb'), constants.R_OK);
@@ -78,7 +83,7 @@ export function requireReplicaIn(folder: string): void {
   }
 }
 
-/** Whether the newest head was written before its pages were synced, as Synod 0.1.0 had LMDB do. */
+/** Whether the newest meta page was written before its transaction was synced, as in files written by Synod 0.1.0. */
 export function hasEarlyHead(folder: string): boolean {
   let fd: number | undefined;
   try {
@@ -86,13 +91,13 @@ export function hasEarlyHead(folder: string): boolean {
     const first = headAt(fd, 0);
     if (first === undefined) return false;
     const pageSize = first.readUInt32LE(AT.pageSize);
-    // LMDB does not look at the magic number of the second head.
+    // Read the second meta page without checking its magic number, as LMDB does.
     const second = Buffer.alloc(AT.end);
     readSync(fd, second, 0, AT.end, pageSize);
     const isFirst = first.readBigUInt64LE(AT.transaction) >= second.readBigUInt64LE(AT.transaction);
     return ((isFirst ? first : second).readUInt16LE(AT.flags) & EARLY) !== 0;
   } catch {
-    // There is no store yet, or `checkLmdbFiles` will say what is wrong.
+    // Either the file does not exist yet, or `checkLmdbFiles` will report what is wrong with it.
     return false;
   } finally {
     if (fd !== undefined) closeSync(fd);
@@ -100,8 +105,9 @@ export function hasEarlyHead(folder: string): boolean {
 }
 
 /**
- * Clears the third head, in which that mode named its last synced transaction. Its pages will be used again, and after a downgrade LMDB
- * could go back to them. Call it once the newest head is not early; the next transaction syncs it.
+ * Clears the third meta record, in which `overlappingSync` mode noted its last synced transaction. That transaction's
+ * pages will be reused, and after a downgrade LMDB could roll back to them. Call this once `hasEarlyHead` is false; the
+ * next transaction syncs the change.
  */
 export function forgetSyncedHead(folder: string): void {
   const fd = openSync(join(folder, 'data.mdb'), 'r+');
@@ -110,21 +116,25 @@ export function forgetSyncedHead(folder: string): void {
     if (pageSize === undefined) return;
     const [transaction, at] = [Buffer.alloc(8), pageSize / 2 + AT.transaction];
     readSync(fd, transaction, 0, 8, at);
-    // On a full disk that copies on write, even this write can fail.
+    // Write only if necessary: on a full copy-on-write file system, even an overwrite can fail.
     if (transaction.readBigUInt64LE() !== 0n) writeSync(fd, transaction.fill(0), 0, 8, at);
   } finally {
     closeSync(fd);
   }
 }
 
-/** What is wrong with the store's file; undefined where nothing is found, and for an empty one, which LMDB begins anew. */
+/**
+ * Describes what is wrong with the data file. Returns undefined if it looks intact, or is empty, which LMDB treats as
+ * new.
+ */
 function damageOf(fd: number): string | undefined {
   const { size } = fstatSync(fd);
   if (size === 0 || endianness() !== 'LE') return undefined;
   const first = headAt(fd, 0);
   const pageSize = first?.readUInt32LE(AT.pageSize) ?? 0;
   if (first === undefined || !canOpen(first)) return 'data.mdb is no file of LMDB';
-  // LMDB goes on from the newest head whose pages are known to be on disk: the file must be long enough for one of them.
+  // LMDB starts from the newest meta page whose transaction is known to be synced, so the file need only be long enough
+  // for one of them.
   const heads = [first, headAt(fd, pageSize / 2), headAt(fd, pageSize)].filter((head) => head !== undefined);
   const pages = heads.map(pagesOf).reduce((least, each) => (each < least ? each : least));
   const bytes = pages * BigInt(pageSize);
@@ -132,7 +142,7 @@ function damageOf(fd: number): string | undefined {
   return `data.mdb was cut off: it has ${size} bytes, and at least ${bytes} belong to it`;
 }
 
-/** Whether LMDB accepts this as the first head. If it does not, lmdb-js ends the process. */
+/** Whether LMDB accepts this as the first meta page. If it does not, lmdb-js crashes the process. */
 function canOpen(head: Buffer): boolean {
   const pageSize = head.readUInt32LE(AT.pageSize);
   return (
@@ -145,13 +155,16 @@ function canOpen(head: Buffer): boolean {
   );
 }
 
-/** The head that begins there, undefined where none does. */
+/** Reads the meta page at byte offset `at`. Returns undefined if there is none. */
 function headAt(fd: number, at: number): Buffer | undefined {
   const head = Buffer.alloc(AT.end);
   return readSync(fd, head, 0, AT.end, at) === AT.end && head.readUInt32LE(AT.magic) === MAGIC ? head : undefined;
 }
 
-/** Pages that a file with this head has at least. It may have more: LMDB does not always write those that are free. */
+/**
+ * Returns a lower bound on the pages of a file with this meta page. Free pages are not counted, because LMDB does not
+ * always write them.
+ */
 function pagesOf(head: Buffer): bigint {
   let used = HEAD_PAGES;
   let last = 0n;

@@ -2,9 +2,10 @@
 import type { Replica } from '../replica.ts';
 import { reasonOf } from './data-file.ts';
 
-/** Fills the store, and closes it. */
+/** Runs `fill` on the replica and then closes it. Rejects if a commit fails. */
 export async function fillAndClose<T>(store: Replica, fill: (store: Replica) => Promise<T>): Promise<T> {
-  // A commit that fails, as on a full disk, is heard of only so: what waits for it in LMDB may never end, nor does the closing then.
+  // A failed commit, as on a full disk, may surface only as an unhandled rejection, while the promises that wait for
+  // the commit or for `close` never settle. So race both against that rejection.
   const { promise: failed, reject: fail } = Promise.withResolvers<never>();
   failed.catch(() => undefined);
   const hear = (error: unknown): void => {

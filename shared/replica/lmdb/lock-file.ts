@@ -1,20 +1,26 @@
-/** LMDB maps `lock.mdb` into memory without writing it. On a full disk, the first use of a page that has no block ends the process. */
+/**
+ * LMDB creates `lock.mdb` as a sparse file and maps it into memory. On a full disk, the first use of an unallocated
+ * page crashes the process, so this module allocates the file in advance.
+ */
 import { closeSync, constants, existsSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { giveToOwner } from '../../process/files.ts';
 
 const FILE = 'lock.mdb';
-/** The size that LMDB gives it for 126 readers. */
+/** The size that LMDB gives the lock file for 126 readers. */
 const BYTES = 8_272;
 const BLOCK_BYTES = 512;
 
-/** The bytes that the file has on disk; 0 if it is missing. */
+/** Returns the bytes allocated to the lock file on disk, or 0 if it is missing. */
 export function lockFileBytes(folder: string): number {
   const file = join(folder, FILE);
   return existsSync(file) ? statSync(file).blocks * BLOCK_BYTES : 0;
 }
 
-/** Runs `open`. LMDB makes a missing lock file also for a reader, who may be root; it then goes to the owner of `data.mdb`. */
+/**
+ * Runs `open`, and gives a lock file that it creates to the owner of `data.mdb`. LMDB creates the file even for a
+ * reader, and a file owned by root would lock the learner out.
+ */
 export function keepingOwner<T>(folder: string, open: () => T): T {
   const file = join(folder, FILE);
   if (existsSync(file)) return open();
@@ -26,7 +32,10 @@ export function keepingOwner<T>(folder: string, open: () => T): T {
   }
 }
 
-/** Gives the file all its blocks, if it can. Call it before the store is opened: closing a file drops the locks that a process has on it. */
+/**
+ * Allocates all blocks of the lock file, if possible. Call this before LMDB opens it, because closing any descriptor of
+ * a file drops the process's locks on that file.
+ */
 export function fillLockFile(folder: string): void {
   if (lockFileBytes(folder) >= BYTES) return;
   const file = join(folder, FILE);
@@ -40,6 +49,7 @@ export function fillLockFile(folder: string): void {
       closeSync(fd);
     }
   } catch {
-    // A start needs no free space, and the first page has room for about 60 readers. LMDB reports whatever else is wrong with the file.
+    // Ignore the error: a learner must be able to start on a full disk, and the file's first page has room for about 60
+    // readers. LMDB reports any other problem with the file.
   }
 }

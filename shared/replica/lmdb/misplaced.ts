@@ -1,24 +1,26 @@
 /**
- * The check of a store's keys at a start. A write beside a misplaced key goes astray, so a learner that has one must not count as a holder.
- * A large store takes too long to check, and each restart would run until it meets that key again: therefore a mark remembers the finding.
+ * Checks that LMDB's keys are in order. Writes near an out-of-order key can get lost, so a learner with such a key must
+ * not count as holding any log. A large file takes too long to check at startup, and a restarted learner would run
+ * until it met the key again. So a marker file records the finding, and forces a full check at the next start.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RangeOptions, RootDatabase } from 'lmdb';
 
 const MARK = 'misplaced-key';
-/** Without a mark, a start checks for this long. The learner checks the rest while it runs. */
+/** Time limit for the check at startup, unless the marker file exists. The learner checks the rest while it runs. */
 const CHECK_MS_MAX = 200;
 
-/** The check pauses after this many keys, or after this many bytes of their values. */
+/** The check yields after this many keys, or after this many bytes of their values. */
 const AT_ONCE = { keys: 1_000, bytes: 1024 * 1024 };
 
 type Database = RootDatabase<Uint8Array, Uint8Array>;
 
 /**
- * Whether all keys are in order, and a lookup finds each. A changed key keeps its place in the tree, and so does a changed copy of a
- * key in an inner page. Searches that pass it then miss sound rows of any log, and no removal reaches it, so no copy of a log repairs
- * that. `withDatabase` lends the file, which may be another one after each pause.
+ * Returns whether all keys are in order and a lookup finds each. A corrupted key keeps its position in the tree, in a
+ * leaf or in an inner page. Searches that pass it then miss intact rows of any log, and it cannot be deleted, so
+ * copying a log again does not repair it. `withDatabase` supplies the file, which `shrink` may replace during any
+ * yield.
  */
 export function* checkKeyOrder(withDatabase: <T>(read: (db: Database) => T) => T): Generator<void, boolean> {
   for (let start: Uint8Array | undefined; ; yield) {
@@ -28,9 +30,9 @@ export function* checkKeyOrder(withDatabase: <T>(read: (db: Database) => T) => T
   }
 }
 
-/** Returns the key from which to go on, true at the end, and false for a misplaced key. */
+/** Checks one page of keys. Returns the key at which to continue, true at the end, or false for a misplaced key. */
 function checkKeysFrom(db: Database, start: Uint8Array | undefined): Uint8Array | boolean {
-  // Without a start, LMDB goes to the first row without a search, which could jump over a damaged key.
+  // With `start` undefined, LMDB goes straight to the first row. A search for it could skip a corrupt key.
   const keysFrom = (options: RangeOptions): Uint8Array[] => [...db.getKeys({ start: start as never, ...options })];
   const some = keysFrom({ limit: AT_ONCE.keys });
   let bytes = 0;
@@ -41,7 +43,7 @@ function checkKeysFrom(db: Database, start: Uint8Array | undefined): Uint8Array 
     if (at > 0 && (bytes += value.length) >= AT_ONCE.bytes) return key;
   }
   if (some.length === AT_ONCE.keys) return some.at(-1) as Uint8Array;
-  // lmdb-js takes a key whose length has changed to 0 for the end.
+  // Confirm that this is really the end: lmdb-js also stops at a key whose length was corrupted to 0.
   const [last] = keysFrom({ start: undefined as never, end: undefined as never, reverse: true, limit: 1 });
   return last === undefined || Buffer.compare(last, some.at(-1) ?? start ?? last) <= 0;
 }
@@ -50,15 +52,18 @@ export function markMisplacedKey(folder: string): void {
   try {
     writeFileSync(join(folder, MARK), '', { mode: 0o600 });
   } catch {
-    // The disk may be full. The damage is what must be reported.
+    // The disk may be full. Ignore that, so that the caller reports the corruption instead.
   }
 }
 
-/** Runs the steps of the check: all of them if the folder is marked. Throws what they throw. */
+/**
+ * Runs the check for at most `CHECK_MS_MAX`, or to its end if the directory has the marker file. Throws what `steps`
+ * throws.
+ */
 export function checkKeysAtStart(folder: string, steps: Iterable<void>): void {
   const mark = join(folder, MARK);
   const until = existsSync(mark) ? Infinity : performance.now() + CHECK_MS_MAX;
   for (const _pause of steps) if (performance.now() >= until) return;
-  // A sound data.mdb may have been put back.
+  // The whole file is intact, so remove any marker: the operator may have restored a good data.mdb.
   rmSync(mark, { force: true });
 }

@@ -1,4 +1,7 @@
-/** The disk of a learner that does not run, for a restore. It may be the only one, and one that its learner refuses. Nothing is changed. */
+/**
+ * Read-only access to the disk of a stopped learner, for a restore. It tolerates damage at which the learner refuses to
+ * start, because this may be the only copy of the data.
+ */
 import { briefPart } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { isIntact } from '../checksums.ts';
@@ -9,13 +12,16 @@ import { sealerFor } from '../upgrade/checksums.ts';
 import { LmdbDisk } from './disk.ts';
 
 export class OfflineDisk extends LmdbDisk {
-  /** It is false for a file of format 1, whose rows get checksums as they are read. */
+  /** False for a file of format 1, whose rows get their checksums computed as they are read. */
   readonly hasChecksums: boolean;
   readonly #scans: boolean;
   #seal = (row: Row): Row => row;
   #progressRows: Map<number, Row> | undefined;
 
-  /** A search for the logs would end at a key that has changed, and miss the logs behind it. With `scans`, the whole file is read. */
+  /**
+   * With `scans`, the logs are found by reading the whole file. A range query would end at a corrupt key and miss the
+   * logs after it.
+   */
   constructor(folder: string, scans: boolean) {
     super({ folder, isReadOnly: true });
     const seal = sealerFor(this);
@@ -25,7 +31,7 @@ export class OfflineDisk extends LmdbDisk {
   }
 
   override get(key: Uint8Array): Uint8Array | undefined {
-    // A lookup might find another row, whose key has changed to this one.
+    // Use the result of the scan: a lookup might find another row whose key was corrupted into this one.
     if (key[0] === KINDS.progress && this.#progressRows !== undefined)
       return this.#progressRows.get(logInKey(key))?.value;
     const value = super.get(key);
@@ -42,18 +48,21 @@ export class OfflineDisk extends LmdbDisk {
     return Iterator.from(super.all()).map(this.#seal);
   }
 
-  /** Nobody writes, so the file is its own snapshot. */
+  /** Nothing writes to the file, so it can serve as its own snapshot. */
   override snapshot(): DiskSnapshot {
     return { get: this.get.bind(this), range: this.range.bind(this), isTooCostly: () => false, close: () => undefined };
   }
 
-  /** What a replica tidies when it is opened matters only to a learner. */
+  /** Discards the changes. Opening a replica writes some housekeeping rows, which only a running learner needs. */
   override commit(): Promise<void> {
     return Promise.resolve();
   }
 }
 
-/** A log gets a damaged row if it has two, or if it has other rows and none. */
+/**
+ * Collects each log's progress row. A log gets the value `DAMAGED` if it has two such rows, or has other rows but no
+ * intact one.
+ */
 function findProgressRows(rows: Iterable<Row>): Map<number, Row> {
   const sound = new Map<number, Uint8Array>();
   const [numbers, discarded] = [new Set<number>(), new Set<number>()];

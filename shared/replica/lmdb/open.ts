@@ -1,4 +1,4 @@
-/** Opens a learner's replica in its folder. */
+/** Opens a learner's replica in its data directory. */
 import { createHash } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import { ReplicaDamage } from '../damage.ts';
@@ -20,8 +20,8 @@ export type LmdbReplicaOptions = Omit<ReplicaOptions, 'newHash'> &
   Pick<LmdbDiskOptions, 'folder' | 'onFull' | 'onReplaced'>;
 
 /**
- * Opens or makes a replica. The caller holds the folder's lock. Errors as `Replica.open`; DATA_LOSS where LMDB cannot read its file,
- * and RESOURCE_EXHAUSTED where the disk is full.
+ * Opens or creates a replica. The caller must hold the directory's lock. Fails like `Replica.open`, with DATA_LOSS if
+ * LMDB cannot read its file, and with RESOURCE_EXHAUSTED if the disk is full.
  */
 export async function openReplica(options: LmdbReplicaOptions): Promise<Replica> {
   const { folder } = options;
@@ -40,7 +40,10 @@ export async function openReplica(options: LmdbReplicaOptions): Promise<Replica>
   }
 }
 
-/** A log whose key changed to the number of another would remove the rows of that one, and LMDB misses keys that are out of order. */
+/**
+ * Throws unless the log numbers in the progress rows ascend strictly. If corruption gave a log the number of another,
+ * discarding it would delete the other's rows. LMDB's lookups also miss keys that are out of order.
+ */
 function requireOwnNumbers(disk: LmdbDisk, folder: string): void {
   let last = 0;
   for (const { key } of disk.range(...keys.ofKind(KINDS.progress))) {
@@ -49,16 +52,23 @@ function requireOwnNumbers(disk: LmdbDisk, folder: string): void {
   }
 }
 
-/** How a log is named among those to leave out. `#7` stands for log number 7, so a name of that form gets one more `#`. */
+/**
+ * Escapes a log's name for the `without` list of `readReplica`. There `#7` means log number 7, so a name of that form
+ * gets another `#`.
+ */
 export function asLeftOut(log: string): string {
   return /^#+\d+$/.test(log) ? `#${log}` : log;
 }
 
 /**
- * Opens the replica of a learner that does not run, to be read: only LMDB's lock file changes. The caller has called `requireReplicaIn`, and holds the folder's lock.
- * `without`: logs that may be damaged, see `asLeftOut`; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
- * A damaged identity is no obstacle: the replica then has `LOST_IDENTITY`.
- * NOT_FOUND for a replica that was never begun; otherwise errors as `openReplica`.
+ * Opens the replica of a stopped learner for reading; only LMDB's lock file changes. The caller must have called
+ * `requireReplicaIn`, and must hold the directory's lock.
+ *
+ * `without` lists the logs that may be damaged: by name (see `asLeftOut`), or as `#7` for log number 7 if its name is
+ * unreadable. `#0` skips the scan of the whole file, and so any logs that only the scan would find.
+ *
+ * If the identity row is corrupt, the replica has `LOST_IDENTITY`. Fails with NOT_FOUND for a replica that was never
+ * initialized, and otherwise like `openReplica`.
  */
 export async function readReplica(folder: string, without: readonly string[] = []): Promise<Replica> {
   const skipsScan = without.includes(UNSCANNED);
@@ -73,7 +83,8 @@ export async function readReplica(folder: string, without: readonly string[] = [
       unnamed.push(`#${number}`);
     };
     const replica = await Replica.open(disk, { identity, onUnnamed, newHash: () => createHash('sha256') });
-    // A learner takes such a log from the others. Whoever reads this folder instead must not take it for all there is.
+    // A running learner would fetch a log with an unreadable name from its peers. A restore cannot, so it must fail
+    // rather than silently lose the log.
     const flags = unnamed.filter((log) => !without.includes(log)).map((log) => `--without '${log}'`);
     if (flags.length > 0)
       throw new SynodError(

@@ -1,18 +1,21 @@
-/** Whether a damaged file can be read from end to end. LMDB ends the process that reads a damaged page, so another one tries first. */
+/**
+ * Tests whether a possibly damaged file can be read from end to end. LMDB crashes on a corrupt page, so a child process
+ * tries first.
+ */
 import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { SynodError } from '../../base/errors.ts';
 import { blamesMemory } from '../../process/heap.ts';
 
-/** No log has this number. To leave it out is to do without the scan. */
+/** The `--without` value that skips the scan. No log has the number 0. */
 export const UNSCANNED = '#0';
 
 export const WITHOUT_SCAN =
   `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
   'The log with the damaged page must be left out, too';
 
-/** The exit code of a scan that has missed rows: lmdb-js takes a key of length 0 for the end. */
+/** The exit code of a scan that ended early, because lmdb-js treats a key of length 0 as the end of the data. */
 const ENDED_EARLY = 65;
 /** The exit code of a scan that could not load lmdb-js. */
 const NOT_LOADED = 69;
@@ -32,8 +35,8 @@ if (!isOutermost(first, false) || !isOutermost(last, true) || (first === undefin
 `;
 
 /**
- * Scans the file in another process: LMDB ends whoever reads a damaged page, also one of a log that is left out. Throws DATA_LOSS if that
- * happens, and UNAVAILABLE if the process could not try.
+ * Scans the file in a child process, because LMDB crashes on any corrupt page, even one of a log that the caller leaves
+ * out. Throws DATA_LOSS if the scan fails, and UNAVAILABLE or RESOURCE_EXHAUSTED if the child could not run it.
  */
 export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
   const { status, signal, error, stderr } = spawnSync(process.execPath, [...scanFlags(), folder], {
@@ -50,7 +53,8 @@ export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
       'UNAVAILABLE',
       `the process that scans the learner's replica in ${folder} cannot load LMDB: ${stderr.toString().trim()}. Nothing was changed. Check the installation of Synod; then try again`,
     );
-  // LMDB does none of these, so they say nothing about the store. Ctrl-C reaches that process, too.
+  // LMDB causes neither a failed spawn nor these signals, so they are no evidence of damage. Ctrl-C reaches the child
+  // too.
   if (error !== undefined || FROM_OUTSIDE.has(signal))
     throw new SynodError(
       'UNAVAILABLE',
@@ -63,9 +67,12 @@ export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
   throw new SynodError('DATA_LOSS', `the learner's replica in ${folder} cannot be read as a whole: ${why}. ${remedy}`);
 }
 
-/** The script gets the URL of lmdb-js as a module: its CommonJS build does not load from a path with `#` or `%`. */
+/**
+ * Returns Node's arguments for the scan. They name the ES module build of lmdb-js, because the CommonJS build does not
+ * load from a path with `#` or `%`.
+ */
 function scanFlags(): string[] {
-  // Programs that embed Synod may be tested by a Jest that has no `import.meta.resolve`.
+  // Avoid `import.meta.resolve`: programs that embed Synod may be tested with a Jest that lacks it.
   const commonJs = pathToFileURL(createRequire(import.meta.url).resolve('lmdb'));
   return ['--input-type=module', '-e', SCAN, new URL('../node-index.js', commonJs).href];
 }

@@ -1,9 +1,10 @@
 /**
- * LMDB uses free pages again, but never gives them back. So the rows are copied to a new file, a few at a time and in the order of their
- * keys, while every transaction also goes to the part that is copied. That takes no snapshot and no memory, and nobody waits for its end.
- * One rename puts the new file in the place of the old one; until then it is a draft, which the next start removes.
+ * Compacts the database file online. LMDB reuses free pages, but never returns them to the file system. So the rows are
+ * copied to a new file in key order, a few at a time, and every transaction is also applied to the key range that is
+ * already copied. This needs no snapshot and little memory, and blocks nobody. One rename then replaces the old file.
+ * Until then the new file is a draft, which the next start removes.
  *
- * Rows are copied with their checksums, so one that is damaged stays so (R16).
+ * Rows are copied with their checksums, so a corrupt row is still detected afterwards (R16).
  */
 import { chmodSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,20 +18,23 @@ import { checkLmdbFiles } from './files.ts';
 import { fillLockFile } from './lock-file.ts';
 
 const DRAFT = 'shrinking';
-/** Of one step. A row takes about as long as so many bytes do. */
+/** Bytes copied in one step. Each row counts as `ROW_BYTES` more than its size, for its fixed cost. */
 export const STEP_BYTES = 2 * 1024 * 1024;
 const ROW_BYTES = 1024;
 
 export class Shrinking {
   readonly file: DataFile;
   readonly #folder: string;
-  /** The rows below this key are copied; undefined: all. */
+  /** The rows below this key have been copied. Undefined once all have. */
   #next: Uint8Array | undefined = Uint8Array.of(0);
-  /** Written to the part that is not copied, since the last step. The next one takes as much more, or it might never reach the end. */
+  /**
+   * Bytes written to the uncopied key range since the last step. The next step copies that much more, or the copy might
+   * never catch up.
+   */
   #addedBytes = 0;
   #failure: Error | undefined;
 
-  /** `folder`: of the store. */
+  /** `directory` is the replica's directory. The draft is created in a subdirectory. */
   constructor(folder: string) {
     const draft = join(folder, DRAFT);
     removeDraft(folder);
@@ -45,13 +49,13 @@ export class Shrinking {
     return this.#next === undefined;
   }
 
-  /** The rows for the next `add`, as they are in the old file now. Undefined if a key is out of order. */
+  /** Reads the next rows to copy from the old file. Returns undefined if a key is out of order. */
   nextRows({ db }: DataFile): Row[] | undefined {
     const rows: Row[] = [];
     if (this.#next === undefined) return rows;
     let left = STEP_BYTES + this.#addedBytes;
     this.#addedBytes = 0;
-    // The transaction that all reads share may have begun before the last commit.
+    // Renew the read transaction that lmdb-js shares between reads, because it may predate the last commit.
     db.resetReadTxn();
     for (const row of db.getRange({ start: this.#next }) as Iterable<Row>) {
       if (compareBytes(row.key, this.#next) < 0) return undefined;
@@ -63,7 +67,10 @@ export class Shrinking {
     return rows;
   }
 
-  /** Never rejects: what goes wrong with the draft must not fail a transaction of the store. See `requireSound`. */
+  /**
+   * Writes to the draft those changes that fall in the copied key range. Never rejects, because a failure of the draft
+   * must not fail the replica's own transaction; `requireSound` reports it instead.
+   */
   async add(changes: readonly Change[]): Promise<void> {
     if (this.#failure !== undefined) return;
     const copied: Change[] = [];
@@ -78,15 +85,17 @@ export class Shrinking {
     }
   }
 
-  /** Throws if a write has failed. */
+  /** Throws if a write to the draft has failed. */
   requireSound(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Call it while no transaction is under way. If it throws, the old file is still the store. */
+  /**
+   * Renames the draft over the old file. No transaction may be running. If this throws, the old file is still in place.
+   */
   replace(old: DataFile): void {
     this.requireSound();
-    // A key that changed on disk can make a search skip healthy rows.
+    // Compare the row counts, because a corrupt key can make the copy's searches skip intact rows.
     if (countOf(old) !== countOf(this.file))
       throw new Error(`only ${countOf(this.file)} of ${countOf(old)} rows were found`);
     const [from, to] = [join(this.#folder, DRAFT, 'data.mdb'), join(this.#folder, 'data.mdb')];
@@ -94,7 +103,10 @@ export class Shrinking {
     renameSync(from, to);
   }
 
-  /** Makes `replace` durable. If it throws, nothing more may be written: a loss of power could bring the old file back. */
+  /**
+   * Makes `replace` durable. If this throws, nothing more may be written, because a power loss could bring the old file
+   * back.
+   */
   finish(): void {
     renameSync(join(this.#folder, DRAFT, 'lock.mdb'), join(this.#folder, 'lock.mdb'));
     removeDraft(this.#folder);
@@ -106,7 +118,10 @@ export class Shrinking {
   }
 }
 
-/** Call it before the first write to a store: a process may have ended between a rename and its sync. */
+/**
+ * Removes a leftover draft, after syncing the directory. Call this before the first write to a replica, because the
+ * previous process may have crashed between the rename and its sync.
+ */
 export function removeDraft(folder: string): void {
   if (!isThere(join(folder, DRAFT))) return;
   syncFolder(folder);

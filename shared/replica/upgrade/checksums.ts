@@ -1,4 +1,7 @@
-/** Format 1, which 0.1.0 began and 0.2.0 may have continued, differs from format 2 only in that its rows have no checksums. */
+/**
+ * Upgrades format 1 to format 2, which differs only in having row checksums. Synod 0.1.0 created format 1, and 0.2.0
+ * may have continued it.
+ */
 import { compareBytes } from '../../base/batch.ts';
 import { after, briefPart } from '../../base/bytes.ts';
 import { decodeText } from '../../base/text.ts';
@@ -12,29 +15,31 @@ import { keys, KINDS, logInKey, PREFIX_BYTES } from '../keys.ts';
 import { decodeProgress } from '../progress.ts';
 
 const AT_ONCE = { rows: 10_000, bytes: 4 * 1024 * 1024 };
-/** This is above all keys. */
+/** A key that sorts above all real keys. */
 const END = Uint8Array.of(0xff);
 
 interface Identity {
   readonly format?: unknown;
-  /** In hex digits: the rows below this key have their checksums. */
+  /** The progress of an interrupted upgrade: the rows below this key (in hex) already have checksums. */
   readonly sealedBelow?: string;
 }
 
 /**
- * Gives checksums to the rows of format 1, and does nothing to other formats. It works in place, a few megabytes in each transaction,
- * with its progress in the identity. So it needs no space for a second file, and resumes after a crash.
+ * Adds checksums to the rows of a format 1 file, and does nothing to other formats. It works in place, a few megabytes
+ * per transaction, and records its progress in the identity row. So it needs no space for a second file, and resumes
+ * after a crash.
  */
 export async function addChecksums(disk: RowDisk): Promise<void> {
   const { sealedBelow, ...identity } = bareIdentity(disk);
   if (identity.format !== 1) return;
-  // A write beside a misplaced key goes astray.
+  // Check the key order first, because writes near a misplaced key can get lost.
   for (const _pause of disk.checkKeys());
   let from = sealedBelow === undefined ? after(keys.identity()) : Uint8Array.fromHex(sealedBelow);
   const damaged = damagedMachines(disk, from);
   for (let page = pageAt(disk, from); page.length > 0; page = pageAt(disk, from)) {
     from = after(page.at(-1)?.key ?? END);
-    // A checksum would vouch for their damage. Without one they read as damaged, and the log is copied anew.
+    // Give no checksums to the rows of a damaged state machine, which would make them look intact. Without checksums
+    // they read as damaged, and the log is copied from another learner.
     const sound = page.filter(({ key }) => key[0] !== KINDS.machine || !damaged.has(logInKey(key)));
     await disk.commit([
       ...sound,
@@ -45,7 +50,10 @@ export async function addChecksums(disk: RowDisk): Promise<void> {
   await disk.flush();
 }
 
-/** For a file that is only read: returns the function that gives each of its rows a checksum, or undefined if they have theirs. */
+/**
+ * For read-only use of a format 1 file: returns a function that adds a checksum to a row. Returns undefined for other
+ * formats.
+ */
 export function sealerFor(disk: DiskView): ((row: Row) => Row) | undefined {
   const { format, sealedBelow = '' } = bareIdentity(disk);
   if (format !== 1) return undefined;
@@ -54,7 +62,10 @@ export function sealerFor(disk: DiskView): ((row: Row) => Row) | undefined {
   return (row) => (isSealed(row.key) ? row : sealRow(row));
 }
 
-/** It is empty if the identity has a checksum, or is damaged, which its reader reports. */
+/**
+ * Parses an identity row that has no checksum. Returns {} if the row has one or is corrupt; `openIdentity` reports the
+ * latter.
+ */
 function bareIdentity(disk: DiskView): Identity {
   const row = disk.get(keys.identity());
   try {
@@ -68,7 +79,7 @@ function sealRow({ key, value }: Row): Row {
   return { key, value: value.length === 0 ? value : seal(key, briefPart(value, 0, value.length)) };
 }
 
-/** The next rows, with their checksums. */
+/** Reads one transaction's worth of rows from `from` on, and adds their checksums. */
 function pageAt(disk: DiskView, from: Uint8Array): Row[] {
   const page: Row[] = [];
   let bytes = 0;
@@ -79,7 +90,7 @@ function pageAt(disk: DiskView, from: Uint8Array): Row[] {
   return page;
 }
 
-/** The numbers of the logs whose state machines' rows do not have their fingerprints. */
+/** Returns the numbers of the logs whose state machine rows do not match their stored fingerprint. */
 function damagedMachines(disk: DiskView, sealedBelow: Uint8Array): Set<number> {
   const valueOf = ({ key, value }: Row): Uint8Array => {
     if (compareBytes(key, sealedBelow) >= 0) return briefPart(value, 0, value.length);

@@ -1,4 +1,7 @@
-/** A store whose log has had only commands of 0.3.0 and earlier. Its rows are those of a state machine, until it is converted. */
+/**
+ * A store in the layout of Synod 0.3.0 and earlier. Until it is converted, its rows are stored as those of a state
+ * machine.
+ */
 import { keys, KINDS } from '../keys.ts';
 import { bytesEqual } from '../../base/batch.ts';
 import { readHead } from '../../kv/upgrade/head.ts';
@@ -20,12 +23,18 @@ export interface Room {
 }
 
 export interface ConversionLimits {
-  /** What this learner has left for a store, beside what other conversions have claimed. */
+  /**
+   * Returns the memory and disk space available for a store, after subtracting what other running conversions have
+   * claimed.
+   */
   readonly roomLeft: () => Room;
 }
 
 export class OldStore {
-  /** It is set while the store is converted, because all stores of a learner begin that at about the same time. */
+  /**
+   * While the store is being converted, returns what the conversion still needs. All stores of a learner convert at
+   * about the same time, and must not count on the same free space.
+   */
   claim: (() => Room) | undefined;
   readonly #rows: Rows;
   readonly #log: Progress;
@@ -45,13 +54,16 @@ export class OldStore {
     yield* this.#machine.apply(command);
   }
 
-  /** Throws `Damage`, or `TooLarge` before it has written anything. The old rows stay as they are. */
+  /**
+   * Writes the old store's contents into `store`, and leaves the old rows. Throws `Damage`, or `TooLarge` before
+   * writing anything.
+   */
   *convertInto(store: StoreState, limits: ConversionLimits): Generator<void, void> {
     yield* verifyMachineRows(this.#rows, this.#log);
     const draft = new Draft(this.#rows, this.#log);
     const { indexBytes, diskBytes: allBytes } = yield* lent(draft, measure(draft));
     let diskBytes = allBytes;
-    // A conversion that a crash has cut short has left rows, which this one overwrites.
+    // Rows left by a conversion that crashed are overwritten, so they need no further space.
     yield* this.#rows.scan(...keys.ofLog(KINDS.store, this.#log.number), ({ key, value }) => {
       diskBytes -= key.length + value.length;
     });
@@ -69,7 +81,7 @@ export class OldStore {
   }
 }
 
-/** The revision of an old store, if this row of its state machine holds it. */
+/** Returns an old store's revision if this is its head row, and otherwise undefined. */
 export function oldRevisionIn({ key, value }: Row): number | undefined {
   return bytesEqual(key, rowKeys.head) ? readHead({ get: () => value, range: () => [] }).revision : undefined;
 }
