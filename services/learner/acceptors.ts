@@ -1,6 +1,9 @@
 /**
- * What this learner knows of each acceptor: whether it hears it, in which start, and whether that start may count (R5). One acceptor
- * sends values with its votes, the others send votes alone; the learner's number decides which one, so that learners spread over them.
+ * Tracks this learner's stream to each acceptor: whether it is up, which start of the acceptor is behind it, and
+ * whether that start's votes may count (R5). An acceptor is "heard" while its stream is up and has passed those checks.
+ *
+ * To save bandwidth, only one acceptor (the source) sends values with its votes. The learner's id selects it, so that
+ * learners spread over the acceptors.
  */
 import { rosterOf } from '../../shared/membership/configuration.ts';
 import { remember, sameDisks, sameStart } from '../../shared/membership/introduction.ts';
@@ -19,27 +22,33 @@ import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/co
 import type { Welcome } from '../../shared/wire/codec/introduction.ts';
 
 export interface AcceptorsPorts {
-  /** This learner's number. */
+  /** This learner's id. */
   readonly id: number;
-  /** The acceptors' ids, in the order of the configuration; everywhere else an acceptor is its position in this list. */
+  /**
+   * The acceptors' ids, in the order of the configuration. Everywhere else, an acceptor is identified by its position
+   * in this list.
+   */
   readonly ids: readonly number[];
-  /** The position of the acceptor that is asked for values first. */
+  /** The position of the acceptor that should send values whenever it is available. */
   readonly preferred: number;
   readonly replica: Replica;
   readonly clock: Clock;
   readonly log: Log;
-  /** Runs the callback once, after the messages that were passed on are handled. */
+  /** Runs the callback once, after the messages already passed to `onMessage` have been handled. */
   readonly soon: (callback: () => void) => void;
-  /** Sends on the stream to an acceptor; false when there is no room. Called only while that acceptor is heard. */
+  /** Sends a message to a connected acceptor. Returns false if the stream's queue is full. */
   readonly send: (acceptor: number, message: FromLearner) => boolean;
   readonly onMessage: (acceptor: number, message: ToLearner) => void;
   readonly onTip: (acceptor: number, tip: Tip) => void;
-  /** An acceptor has dropped a log that was ended. */
+  /** An acceptor has confirmed that it dropped an ended log. */
   readonly onEnded: (acceptor: number, log: string) => void;
   readonly onUp: (acceptor: number) => void;
-  /** An acceptor has shown a list of members that is newer than the one on this disk. */
+  /** An acceptor has sent a newer list of members than the one that this learner had stored. */
   readonly onMembers: (members: ClusterMembers) => void;
-  /** An acceptor is heard or has a new list of members, so it may lack reports of what this learner holds. */
+  /**
+   * An acceptor has connected or has a new list of members, so this learner must report its durable positions to it
+   * again.
+   */
   readonly onUnreported: (acceptor: number) => void;
   readonly onDown: (acceptor: number) => void;
   readonly onFatal: (error: unknown) => void;
@@ -48,30 +57,47 @@ export interface AcceptorsPorts {
 export interface HeardAcceptor {
   readonly position: number;
   readonly id: number;
-  /** `contradicted`: it has another roster, is an earlier start, or its disk holds less than it once sent here, so it does not count (R5). */
+  /**
+   * `heard`: connected, and its votes count. `contradicted`: connected but ignored, because it has another roster, is
+   * an earlier start, or has a disk that was rolled back (R5).
+   */
   state: 'down' | 'heard' | 'contradicted';
-  /** This start of it, while it is heard. */
+  /** The acceptor's current start and journal position, while its state is `heard`. */
   start: Remembered | undefined;
-  /** Why it is not heard, for people. */
+  /** Why the state is not `heard`, for status output and errors. */
   reason: string;
   heardAt: number;
-  /** Probes that were sent since its last frame. */
+  /** The number of probes sent since the acceptor's last frame. */
   unanswered: number;
-  /** How often in a row it has said that no probes arrive, and how many were sent since the first time; undefined while they arrive. */
+  /**
+   * Set while the acceptor reports that this learner's probes do not arrive: the number of such reports in a row, and
+   * the number of probes sent since the first.
+   */
   unheard: { said: number; probes: number } | undefined;
-  /** Until then another acceptor is asked for values, because this one fell behind the rest. */
+  /**
+   * Until this time, another acceptor is preferred as the source of values, because this one fell behind the others.
+   */
   slowUntil: number;
-  /** The number of the newest list of members that it has shown on this stream. */
+  /** The number of the newest list of members that the acceptor has sent on this stream. */
   memberList: number;
 }
 
-/** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
+/**
+ * The source counts as slow if slots are missing and its last frame is this many milliseconds older than another
+ * acceptor's.
+ */
 const SLOW_MS = 2_000;
 const SLOW_FOR_MS = 10_000;
-/** After so many probes without any frame, an acceptor is unreachable. They are counted, not timed, so a pause of this process proves nothing. */
+/**
+ * An acceptor counts as unreachable after this many probes without a frame from it. Counting probes instead of time
+ * keeps a pause of this process from looking like a failure of the acceptor.
+ */
 const UNANSWERED_MAX = 5;
 
-/** An acceptor says so once after any short pause, and its next answer can wait behind votes for seconds. */
+/**
+ * An acceptor must report missing probes this many times in a row. It does so once after any short pause, and the
+ * response that corrects this can wait behind votes for seconds.
+ */
 const UNHEARD_SAID_MIN = 3;
 
 export class Acceptors {
@@ -79,7 +105,7 @@ export class Acceptors {
   all: readonly HeardAcceptor[] = [];
   #preferred = 0;
   #source = 0;
-  /** The acceptors that have named their logs since this start, as a set of positions. */
+  /** A bit set, by position, of the acceptors that have finished listing their logs since this learner started. */
   #named = 0;
   #hasKnown = false;
 
@@ -88,7 +114,7 @@ export class Acceptors {
     this.begin(ports.ids, ports.preferred);
   }
 
-  /** Begins with the acceptors of a configuration, none of which is heard yet. */
+  /** Resets the state for the acceptors of a new configuration, none of which is connected yet. */
   begin(ids: readonly number[], preferred: number): void {
     this.#source = this.#preferred = preferred;
     this.#named = 0;
@@ -111,19 +137,22 @@ export class Acceptors {
     return this.#source;
   }
 
-  /** The acceptors that are heard, as a set of positions. */
+  /** A bit set, by position, of the acceptors in state `heard`. */
   get connected(): number {
     return this.all.reduce((set, { state, position }) => (state === 'heard' ? set | (1 << position) : set), 0);
   }
 
-  /** Those of them that are not unreachable. A stream can stand while nothing gets through. */
+  /**
+   * A bit set of the connected acceptors that also answer probes. A stream can stay open while nothing gets through.
+   */
   get answering(): number {
     return this.all.reduce((set, each) => (answers(each) ? set | (1 << each.position) : set), 0);
   }
 
   /**
-   * True when enough acceptors are heard for this learner to learn values: a phase-2 quorum. Otherwise what is missing, for a person.
-   * A linearizable read needs a phase-1 quorum, and reports that itself. `trouble`: why an acceptor cannot be reached.
+   * Returns true if a phase-2 quorum of acceptors answers, which this learner needs to learn values. Otherwise returns
+   * a message that explains what is missing; `trouble` supplies an acceptor's connection error. Linearizable reads need
+   * a phase-1 quorum, and check that themselves.
    */
   hears(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): true | string {
     if (quorum.isPhase2(this.answering)) return true;
@@ -139,8 +168,9 @@ export class Acceptors {
   }
 
   /**
-   * True unless so many acceptors say that they do not hear this learner that no phase-2 quorum is left. Only their word counts: answers
-   * can be late or dropped behind votes, at all learners at once.
+   * Checks the outgoing direction: returns a message if, without the acceptors that report receiving nothing from this
+   * learner, no phase-2 quorum is left; otherwise true. Only such explicit reports count, because missing responses may
+   * just be delayed behind votes, at all learners at once.
    */
   isHeard(quorum: QuorumSystem): true | string {
     const deaf = this.all.filter(
@@ -152,15 +182,19 @@ export class Acceptors {
   }
 
   /**
-   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
-   * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.
+   * Whether a phase-1 quorum of acceptors has listed its logs since this learner started. Until then, a learner on an
+   * empty disk cannot know what it lacks. A phase-2 quorum would not be enough: two of those need not intersect, so one
+   * may have chosen and trimmed a log that the other has never seen.
    */
   knowsAllLogs(quorum: QuorumSystem): boolean {
-    // What it has heard in one configuration, it knows in the next.
+    // Once true, this stays true across reconfigurations.
     return (this.#hasKnown ||= quorum.isPhase1(this.#named));
   }
 
-  /** An acceptor has sent a pulse back, or 0 because none comes. */
+  /**
+   * Records an acceptor's echo of this learner's heartbeat. A `pulse` of 0 means that the acceptor receives no
+   * heartbeats.
+   */
   pulsed(acceptor: number, pulse: number): void {
     const from = this.all[acceptor];
     if (from === undefined) return;
@@ -168,7 +202,7 @@ export class Acceptors {
     from.unheard = pulse > 0 ? undefined : { said: said + 1, probes };
   }
 
-  /** What a new stream to an acceptor begins with. */
+  /** Builds the first message of a new stream to an acceptor. */
   hello(acceptor: number): Omit<FollowHello, 'header' | 'learnerDisk'> {
     const { replica } = this.#ports;
     const id = this.all[acceptor]?.id ?? 0;
@@ -180,13 +214,19 @@ export class Acceptors {
     };
   }
 
-  /** From the second configuration on, the configuration is the roster (R5). */
+  /**
+   * R5: the acceptor disks that this learner trusts. From the second configuration on, the configuration itself lists
+   * them.
+   */
   get #roster(): Disks | undefined {
     const later = this.#ports.replica.known.later();
     return later === undefined ? this.#ports.replica.known.roster() : rosterOf(later);
   }
 
-  /** Sends a message to an acceptor. False, and nothing is sent, while that acceptor is not heard, or must not get such a message. */
+  /**
+   * Sends a message to an acceptor. Returns false without sending if the acceptor is not connected, or may not receive
+   * reports yet.
+   */
   send(acceptor: number, message: FromLearner): boolean {
     const to = this.all[acceptor];
     if (to?.state !== 'heard') return false;
@@ -194,12 +234,12 @@ export class Acceptors {
     return (!isReport || this.#mayReportTo(to)) && this.#ports.send(acceptor, message);
   }
 
-  /** The same to all that are heard. */
+  /** Sends a message to all connected acceptors. */
   broadcast(message: FromLearner): void {
     for (const { position } of this.all) this.send(position, message);
   }
 
-  /** The stream to an acceptor ended. */
+  /** Handles the end of the stream to an acceptor. */
   lost(acceptor: number, reason: string): void {
     const from = this.all[acceptor];
     if (from === undefined) return;
@@ -212,7 +252,10 @@ export class Acceptors {
     this.#chooseSource();
   }
 
-  /** A frame came on the stream from an acceptor. */
+  /**
+   * Handles a frame from an acceptor. Its messages are passed on only if the acceptor's welcome passed the disk checks
+   * (R5).
+   */
   heard(acceptor: number, frame: FollowFrame): void {
     const from = this.all[acceptor];
     if (from === undefined) return;
@@ -254,8 +297,9 @@ export class Acceptors {
   }
 
   /**
-   * R18: whether an acceptor may hear what this learner holds. One with an older list could add that to the last report of a learner that
-   * has been removed. And while this learner is not listed, acceptors drop its reports.
+   * R18: whether this learner may report its durable positions to an acceptor. An acceptor with an older list of
+   * members could count the report together with the last one of a removed learner, and trim too early. And acceptors
+   * discard the reports of a learner that is not on the list.
    */
   #mayReportTo({ memberList }: HeardAcceptor): boolean {
     const { replica, id } = this.#ports;
@@ -263,7 +307,10 @@ export class Acceptors {
     return list === undefined || (memberList >= list.number && findMember(list, { role: 'learner', id }) !== undefined);
   }
 
-  /** Call it every tick. Gives every acceptor something to answer. It also tells them that this start still runs. */
+  /**
+   * Sends every acceptor a probe, whose response shows that it is reachable. The probe also shows the acceptor that
+   * this learner is alive. Call this every tick.
+   */
   probe(): void {
     for (const each of this.all) {
       each.unanswered++;
@@ -272,7 +319,10 @@ export class Acceptors {
     }
   }
 
-  /** Call about every second. `isBehind`: slots are missing. */
+  /**
+   * Switches to another source of values if the current one is slow. Call this about once a second; `isBehind` means
+   * that slots are missing.
+   */
   tick(isBehind: boolean): void {
     const source = this.all[this.#source];
     const newest = Math.max(...this.all.map(({ heardAt }) => heardAt));
@@ -284,13 +334,14 @@ export class Acceptors {
   #onWelcome(from: HeardAcceptor, welcome: Welcome): void {
     const { replica, log, onFatal, onUp } = this.#ports;
     const roster = this.#roster;
-    // The acceptor checks this as well, but a hello may have left before the first roster was known here.
+    // The acceptor compares rosters too, but this learner may have sent its hello before it knew any roster.
     if (roster !== undefined && welcome.roster !== undefined && !sameDisks(roster, welcome.roster))
       return this.#ignore(from, foreignLearner(roster, welcome.roster));
     const before = replica.known.remembered(from.id);
     const kept = remember(before, welcome);
     if (!sameStart(kept, welcome)) {
-      // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
+      // R5: the acceptor is an earlier start than the one on record, or its disk holds less than it once reported.
+      // Ignore all its messages.
       const other = kept.start === welcome.start ? 'another ' : '';
       const reason = `it is start ${welcome.start} at journal position ${welcome.position}, and ${other}start ${kept.start} with position ${kept.position} is remembered here: its disk is older than it once was`;
       return this.#ignore(from, reason);
@@ -304,12 +355,13 @@ export class Acceptors {
     if (first !== undefined) replica.known.keepRoster(first);
     if (kept !== before || first !== undefined) {
       replica.known.remember(from.id, kept);
-      // Durable at once, not only with the next transaction: a log may be idle for long (R5).
+      // R5: save the record now. If all logs are idle, the next regular save may be a long time away.
       replica.save().catch(onFatal);
     }
     this.#chooseSource();
     onUp(from.position);
-    // An acceptor names its logs after its next sync. The answer to a probe comes behind those.
+    // An acceptor lists its logs after its next sync. The response to this probe follows that list, and so marks its
+    // end.
     if ((this.#named & (1 << from.position)) === 0) this.send(from.position, PROBE);
   }
 
@@ -319,7 +371,10 @@ export class Acceptors {
     this.#ports.log.error({ acceptor: from.id, reason }, 'an acceptor is ignored');
   }
 
-  /** Takes the first acceptor from the preferred one on that is heard and not slow. If there is none, the source stays. */
+  /**
+   * Picks the source of values: the first connected acceptor from the preferred one on, avoiding slow ones if possible.
+   * If none is connected, the source stays.
+   */
   #chooseSource(): void {
     const now = this.#ports.clock.now();
     const { length } = this.all;

@@ -1,6 +1,7 @@
 /**
- * Tells the acceptors in which logs a read, a watch or a subscriber waits at this learner. They send the votes of those at once, and
- * others in batches. A log stays awaited for a tick after its last waiter has left, so that a steady reader causes no messages.
+ * Tracks the logs on which a read, watch or subscriber is waiting at this learner, and reports them to the acceptors.
+ * Acceptors send the votes of those logs immediately, and batch all others. A log stays on the list for a tick after
+ * its last waiter leaves, so that a steady reader causes no messages.
  */
 import type { Awaited } from '../../shared/paxos/messages.ts';
 
@@ -11,7 +12,7 @@ interface Interest {
 }
 
 export interface AwaitedPorts {
-  /** Sends to every acceptor that is heard. */
+  /** Sends a message to every connected acceptor. */
   readonly broadcast: (message: Awaited) => void;
 }
 
@@ -23,7 +24,7 @@ export class AwaitedVotes {
     this.#ports = ports;
   }
 
-  /** Somebody waits for whatever is chosen in this log, until the returned function is called, once. */
+  /** Registers a waiter for new values of this log. Call the returned function exactly once, when the wait is over. */
   attend(log: string): () => void {
     const interest = this.#logs.getOrInsertComputed(log, () => {
       this.#ports.broadcast({ kind: 'awaited', log, isAll: true });
@@ -36,7 +37,7 @@ export class AwaitedVotes {
     };
   }
 
-  /** What a new stream to an acceptor is to be told. */
+  /** Returns the messages that give a newly connected acceptor the current list of awaited logs. */
   all(): Awaited[] {
     return Array.from(this.#logs.keys(), (log) => ({ kind: 'awaited', log, isAll: true }));
   }

@@ -24,7 +24,7 @@ export class Barrier {
   readonly #node: Node;
   readonly #readIndex: ReadIndex;
   readonly #clock: Clock;
-  /** How often the configuration has changed. */
+  /** Counts reconfigurations, so that a waiting read can notice one. */
   #changes = 0;
 
   constructor(node: Node, readIndex: ReadIndex, clock: Clock) {
@@ -34,8 +34,9 @@ export class Barrier {
   }
 
   /**
-   * The end of the log: one above the greatest slot that may have been acknowledged before the call; 0 for a log without votes.
-   * Rejects with UNAVAILABLE when no quorum answered in time, with NOT_FOUND for a log that was ended.
+   * Asks a quorum for the end of the log: one above the greatest slot that may have been acknowledged before the call,
+   * or 0 for a log without votes. Rejects with UNAVAILABLE if no quorum responds in time, and with NOT_FOUND for an
+   * ended log.
    */
   async end(log: string, timeoutMs: number): Promise<number> {
     return endAbove(log, await this.#readIndex.ask(log, beforeDeadline(timeoutMs)));
@@ -60,7 +61,10 @@ export class Barrier {
     }
   }
 
-  /** R17: a vote that chose nothing may not be inherited, and then nobody fills its slot. So reads that wait ask the new acceptors. */
+  /**
+   * R17: makes waiting reads ask the new acceptors for the log's end. A vote for a value that was never chosen may not
+   * be transferred to them, and a read that waited for its slot would wait forever.
+   */
   reconfigure(): void {
     this.#changes++;
     this.#node.waiting.endWanted();
@@ -69,7 +73,8 @@ export class Barrier {
   /** Resolves once all slots of the log below `next` are applied here. Rejects like `linearizable`. */
   applied(log: string, next: number, timeoutMs: number): Promise<void> {
     const until = this.#clock.now() + beforeDeadline(timeoutMs);
-    // A client may name any `next`, so it hastens only the requests for slots that are known to exist.
+    // Pass `isKnown` as false: a client may name any `next`, so the wait should trigger fetches only for slots that are
+    // known to exist.
     return this.#applied(log, next, until, false);
   }
 
@@ -81,7 +86,7 @@ export class Barrier {
     const isApplied =
       applied() >= next || (await waiting.until(log, next, Math.max(1, until - this.#clock.now()), isKnown));
     placement.requireFollowed(log);
-    // What was learned meanwhile may have stopped the log below `next` (R11).
+    // R11: check again, because the log may have stopped below `next` during the wait.
     followed.requireUnstopped(log, next);
     if (!isApplied)
       throw new SynodError(
@@ -94,13 +99,19 @@ export class Barrier {
   }
 }
 
-/** Acceptors may know that a log was ended before this learner has applied the command. */
+/**
+ * Converts a quorum's last slot to the log's end. Throws if the acceptors report the log as ended, which they may know
+ * before this learner does.
+ */
 function endAbove(log: string, last: number): number {
   if (last >= ENDED_TIP) throw endedError(log);
   return last + 1;
 }
 
-/** How long to wait so that an answer reaches the caller before the caller's own deadline. Milliseconds. */
+/**
+ * Shortens a caller's timeout (in milliseconds) a little, so that the response arrives before the caller's own
+ * deadline.
+ */
 export function beforeDeadline(timeoutMs: number): number {
   return Math.max(1, timeoutMs - Math.min(50, timeoutMs / 5));
 }

@@ -21,7 +21,7 @@ import { STORE_CLIENTS } from '../../shared/rpc/tls/store-certificates.ts';
 
 const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 
-/** TLS at the ports of stores. */
+/** The TLS settings for the ports on which stores serve etcd clients. */
 const storeTlsSettings = {
   'etcd.cert': file("the certificate that stores show, with its intermediates (etcd's --cert-file; default: tls.cert)"),
   'etcd.key': file("the private key of etcd.cert (etcd's --key-file)"),
@@ -51,7 +51,7 @@ const storeTlsSettings = {
   ),
 };
 
-/** The first setting would have no effect without the second. */
+/** Pairs of settings in which the first requires the second. */
 const NEEDS = [
   ['etcd.cert', 'etcd.key'],
   ['etcd.key', 'etcd.cert'],

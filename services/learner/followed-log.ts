@@ -1,4 +1,6 @@
-/** All that a learner keeps about one log beside its data. Only `FollowedLogs.transition` changes its state. */
+/**
+ * A learner's in-memory state for one log, apart from the log's data. Only `FollowedLogs.transition` changes `state`.
+ */
 import type { Fifo } from '../../shared/base/fifo.ts';
 import type { Copy, CopyQuestion } from '../../shared/replica/parts.ts';
 import type { ChosenBatch, Stopped } from '../../shared/replica/types.ts';
@@ -6,38 +8,47 @@ import type { ChosenBatch, Stopped } from '../../shared/replica/types.ts';
 export type LogState =
   /** Chosen values are applied as they come. */
   | 'following'
-  /** Only another learner can help: the log is damaged here, or lacks values that acceptors have dropped. It lasts until the copy is durable. */
+  /**
+   * The log must be copied from another learner, because it is damaged or lacks values that the acceptors have trimmed.
+   * The state lasts until the copy is durable.
+   */
   | 'copying'
-  /** The disk is nearly full, and this is a large plain log. Its new values stay at the acceptors. */
+  /** The disk is nearly full, and this is a large log without a state machine. Its new values stay at the acceptors. */
   | 'out of space'
   /** An entry cannot be applied, a slot has two values (R9), or the digests of learners differ (R11). */
   | 'stopped'
   /** A command has ended the log. */
   | 'ended';
 
-/** What waits to be applied. */
+/** A log's queue of chosen batches that wait to be applied. */
 export interface Work {
   readonly batches: Fifo<ChosenBatch>;
-  /** Bytes of these batches, and of the one that is being applied. */
+  /** Bytes of the queued batches, plus those of the running one. */
   bytes: number;
-  /** The steps of that batch, or of the load of a store, while they have paused. */
+  /** The generator of the batch that is being applied, or of the store that is being loaded. */
   running: { readonly steps: Generator<void, void>; readonly bytes: number } | undefined;
-  /** The slot of the command that has paused, and when it first did. */
+  /** The slot of the command that has yielded, and the time of its first yield. */
   paused: { readonly slot: number; readonly since: number } | undefined;
   isScheduled: boolean;
 }
 
-/** How the attempts to copy the log have gone. */
+/** The state of the attempts to copy a log from other learners. */
 export interface CopyAttempts {
   running: Copy | undefined;
-  /** Copies that have failed in a row, and how often the log was asked for since the last of them. */
+  /**
+   * `failures` counts consecutive failed copies, and `skipped` counts the calls of `Copier.ask` since the last failure,
+   * for backoff.
+   */
   failures: number;
   passed: number;
-  /** Counts through the learners, so that each attempt asks another one. */
+  /** A round robin counter, so that each attempt asks a different learner. */
   turn: number;
-  /** The learner to ask next: it gave the last copy and keeps the entries that follow, or it has just connected. */
+  /**
+   * The learner to ask next: either it sent the last copy and is keeping the entries that follow, or it has just
+   * connected.
+   */
   giver: number | undefined;
-  /** The learners that have no more of the log than this one, with what each was asked. */
+  /** The learners that responded that they have no more of the log, each with the request that it responded to. */
   readonly lacking: Map<number, CopyQuestion>;
 }
 
@@ -46,19 +57,25 @@ export class FollowedLog {
   state: LogState = 'following';
   work: Work | undefined;
   attempts: CopyAttempts | undefined;
-  /** Why nothing more is applied. A copy repairs damage; any other fault lasts until the process ends. */
+  /**
+   * The fault that keeps the log from being applied. A copy repairs damage; any other fault lasts until the process
+   * ends.
+   */
   fault: Stopped | undefined;
-  /** Set while its digests differ from those of other learners, unless a majority is on this learner's side. */
+  /** Set while the log's digest differs from another learner's, unless a majority has this learner's state. */
   differing: Stopped | undefined;
-  /** The learners that share the state of the majority, while this log is to be replaced by that state (R11). */
+  /** R11: the learners of the majority that has outvoted this one, until the log has been copied from one of them. */
   majority: readonly number[] | undefined;
-  /** A log that differs again after such a copy has a cause that no copy removes, and stays stopped. */
+  /**
+   * Whether the log was already replaced by the majority's state once. If it differs again, copying evidently does not
+   * help, so it stays stopped.
+   */
   wasOutvoted = false;
-  /** The slots below this one can only come from other learners, and are not durable here yet. */
+  /** The slots below this one are not durable here yet, and only other learners can supply them. */
   missingBelow = 0;
   /** A copy has replaced the log, and is not durable yet. */
   isCopyUnsaved = false;
-  /** The bytes of the rows that a running copy has brought so far. */
+  /** Bytes of rows that the running copy has received so far. */
   copiedBytes = 0;
   lacksSpace = false;
   hasTwoValues = false;
@@ -67,11 +84,14 @@ export class FollowedLog {
     this.name = name;
   }
 
-  /** Where and why it is stopped. Of two reasons the lower slot counts, because only the slots below both are sound. */
+  /**
+   * Where and why the log is stopped. If it has both a fault and a digest mismatch, the lower slot counts, because only
+   * the slots below both can be trusted.
+   */
   get stop(): Stopped | undefined {
     const { fault, differing } = this;
     if (fault === undefined || differing === undefined || fault.slot <= differing.slot) return fault ?? differing;
-    // Damage explains the difference, and must stay visible so that a copy replaces the log.
+    // Keep reporting damage, at the lower slot: it explains the mismatch, and makes the learner request a copy.
     return fault.isDamaged === true ? { ...fault, slot: differing.slot } : differing;
   }
 
@@ -79,12 +99,15 @@ export class FollowedLog {
     return this.fault?.isDamaged === true;
   }
 
-  /** Whether a copy may replace it. After two values in a slot, or an entry that cannot be applied, it may not (R9). */
+  /**
+   * Whether a copy may replace the log. It may not after two values in one slot (R9), or an entry that cannot be
+   * applied.
+   */
   get isReplaceable(): boolean {
     return this.fault === undefined || this.isDamaged;
   }
 
-  /** Whether it waits for an operator. Acceptors then give it only a small part of their journals. */
+  /** Whether the log needs an operator's help. Acceptors then allow it only a small part of their journals. */
   get isIrreparable(): boolean {
     return this.differing !== undefined || !this.isReplaceable;
   }

@@ -13,16 +13,16 @@ export type LogEvent =
   /** The replica has stopped the log, or this learner lacks the module of its state machine. */
   | { readonly kind: 'fault'; readonly stopped: Stopped }
   | { readonly kind: 'two values'; readonly slot: number; readonly why: string }
-  /** `stopped` is undefined once the digests no longer differ. */
+  /** The result of comparing digests. `stopped` is undefined once they no longer differ. */
   | { readonly kind: 'compared'; readonly stopped: Stopped | undefined }
-  /** The acceptors cannot supply the next slots, and hold nothing below `floor`. */
+  /** The acceptors cannot supply the next slots, because they have trimmed the log below `floor`. */
   | { readonly kind: 'behind'; readonly floor: number }
   /** A copy has replaced the log in the replica. */
   | { readonly kind: 'copied' }
-  /** More of the log is durable; with `isCopy`, the whole copy is. */
+  /** More of the log is durable. With `isCopy`, the copy that replaced it is now durable. */
   | { readonly kind: 'saved'; readonly isCopy?: boolean }
   | { readonly kind: 'space'; readonly isLacking: boolean }
-  /** The log had no place in the replica, and another one was ended. */
+  /** The log was stopped by this learner's limit on the number of logs, and another log has now been ended. */
   | { readonly kind: 'has a place' }
   | { readonly kind: 'ended' };
 
@@ -32,13 +32,13 @@ export class FollowedLogs {
   readonly #logger: Log;
   readonly #onStopChanged: (log: FollowedLog, hasNewFault: boolean) => void;
   readonly #logs = new Map<string, FollowedLog>();
-  /** A damaged disk can stop 100,000 logs, so questions that come several times a second must not go through all logs. */
+  /** An index of the logs in any other state than `following`, so that frequent queries need not scan 100,000 logs. */
   readonly #notFollowing = new Set<FollowedLog>();
   /** The names of the logs that have a `stop`, sorted. */
   readonly #stopped: string[] = [];
   readonly #differing = new Set<FollowedLog>();
 
-  /** `onStopChanged` is called when a log stops, goes on, ends, or has another reason. */
+  /** `onStopChanged` is called when a log stops, resumes or ends, and when the reason for its stop changes. */
   constructor(
     replica: Replica,
     machine: Learner,
@@ -51,7 +51,10 @@ export class FollowedLogs {
     this.#onStopChanged = onStopChanged;
   }
 
-  /** Clients can name any log, so their questions use `find`, which keeps nothing. */
+  /**
+   * Returns a log's state object, creating it if necessary. For a name from a client use `find`, or arbitrary names
+   * would accumulate.
+   */
   of(name: string): FollowedLog {
     return this.#logs.getOrInsertComputed(name, () => new FollowedLog(name));
   }
@@ -72,7 +75,7 @@ export class FollowedLogs {
     if (log.state === 'following' || log.state === 'ended') this.#notFollowing.delete(log);
     else this.#notFollowing.add(log);
     if (log.state === 'ended') this.#logs.delete(name);
-    // The verdict on digests is repeated while they differ.
+    // Return if the stop has not changed. The same `compared` event is repeated for as long as digests differ.
     else if (log.fault === fault && log.differing?.reason === differing?.reason) return;
     this.#index(log);
     const hasNewFault = log.fault !== undefined && log.fault !== fault;
@@ -119,7 +122,7 @@ export class FollowedLogs {
   #stateOf(log: FollowedLog): LogState {
     if (log.isDamaged || log.isCopyUnsaved) return 'copying';
     if (log.stop !== undefined) return 'stopped';
-    // A change of the acceptors may have lowered the floor.
+    // Use the acceptors' current floor if it is lower, as it may be after a reconfiguration.
     const floor = Math.min(log.missingBelow, this.#machine.floor(log.name));
     if ((this.#replica.progress(log.name)?.held ?? 0) < floor) return 'copying';
     log.missingBelow = 0;
@@ -135,7 +138,9 @@ export class FollowedLogs {
 
   // ── stopped logs ───────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Where and why a log is stopped, also by damage or by its end. */
+  /**
+   * Returns where and why a log is stopped, or undefined if it is running. An ended log counts as stopped at slot 0.
+   */
   stopOf(name: string): Stopped | undefined {
     return this.#replica.isGone(name)
       ? { log: name, slot: 0, reason: `it ${ENDED}`, isEnded: true }
@@ -152,7 +157,7 @@ export class FollowedLogs {
     return this.#stopped.length;
   }
 
-  /** The first `most` stopped logs by name. */
+  /** Returns at most `most` stopped logs, in the order of their names. */
   stopped(most = Infinity): Stopped[] {
     return this.#stopped.slice(0, most).flatMap((name) => this.find(name)?.stop ?? []);
   }
@@ -178,16 +183,16 @@ const WHY_GOING_ON: Partial<Record<LogEvent['kind'], string>> = {
   'has a place': 'another one was ended, so there is a place for it',
 };
 
-/** The first fault counts, unless a later one `supersedes` it. */
+/** Records a log's fault. The first fault is kept, unless a later one `supersedes` it. */
 function recordFault(log: FollowedLog, stopped: Stopped): void {
   const { fault } = log;
   if (fault !== undefined && !supersedes(stopped, fault)) return;
-  // Damage must not replace two values in a slot as the reason, because a copy would then make the log go on (R9).
+  // R9: keep "two values in one slot" as the reason. If damage replaced it, a copy would be allowed to resume the log.
   if (fault !== undefined && log.hasTwoValues && fault.slot === stopped.slot) return;
   const now =
     fault !== undefined && log.hasTwoValues
       ? { ...fault, slot: stopped.slot, reason: `${fault.reason}. Also, ${stopped.reason}` }
       : stopped;
-  // A status names many reasons, and must still fit into a message.
+  // Shorten the reason, because a status response lists many of them and must fit into one message.
   log.fault = { ...now, reason: shortened(now.reason) };
 }

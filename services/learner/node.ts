@@ -1,8 +1,10 @@
 /**
- * A learner without sockets. It counts votes, applies what is chosen in the order of the slots, compares its state with other
- * learners, and copies from them what acceptors no longer have. The service connects it by gRPC, and the simulator by its network.
+ * The core of a learner, without sockets. It counts votes, applies chosen values in slot order, compares its state with
+ * other learners, and copies from them what the acceptors have trimmed. `grpc/start.ts` connects it to gRPC, and the
+ * simulator to its own network.
  *
- * Each part gets the node itself, and declares which of the other parts it calls. What it calls on the node is under "reactions".
+ * Each part receives the node itself, and declares in an interface which other parts it uses. The callbacks that parts
+ * invoke on the node are in the section "reactions".
  */
 import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { Learner } from '../../shared/paxos/learner.ts';
@@ -54,61 +56,67 @@ import { ReadIndex } from './read-index.ts';
 import { Waiting } from './waiting.ts';
 
 export interface LearnerNodeOptions {
-  /** This learner's number, from 1. */
+  /** This learner's id, from 1. */
   readonly id: number;
-  /** Default: the default group. */
+  /** The group that decides which stores this learner holds. Defaults to `DEFAULT_GROUP`. */
   readonly group?: string | undefined;
   readonly quorum: QuorumSystem;
   /** The acceptors' ids, in the order of the configuration. */
   readonly acceptors: readonly number[];
   readonly replica: Replica;
   readonly newHash: () => Hash;
-  /** `apply.interval`: the most milliseconds between two saves. */
+  /** The setting `apply.interval`: the maximum milliseconds between two saves. */
   readonly saveMs: number;
   /** `check.interval`: the milliseconds between two scans of the disk for damage. */
   readonly checkMs: number;
   /** `compare.interval`, in milliseconds. */
   readonly compareMs: number;
-  /** Memory for values that wait to be applied or saved. */
+  /** Maximum bytes of values that wait to be applied or saved. */
   readonly queueBytesMax: number;
-  /** Bytes of the entries of all logs with a state machine. Default: `KEPT_BYTES_MAX`. */
+  /** Maximum bytes of old entries retained for all state machine logs together. Default: `KEPT_BYTES_MAX`. */
   readonly keptBytesMax?: number;
   readonly machine?: Partial<LearnerOptions>;
   readonly copies?: Partial<CopyLimits>;
 }
 
-/** The clock and the network, and whoever watches this learner. */
+/** What the node needs from its process: the clock, the network, and callbacks for metrics and tracing. */
 export interface LearnerNodePorts extends CopierPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly timing: Timing;
   readonly scheduler: Scheduler;
   readonly proposers: Proposers;
-  /** Draws the secret of a new session. */
+  /** Generates the random secret key of a new session. */
   readonly newKey: () => Uint8Array;
-  /** Runs the callback once, after what is being handled. */
+  /** Runs the callback once, after the current event has been handled. */
   readonly soon: (callback: () => void) => void;
   /** Sends on the stream to the acceptor at this position. Returns false if there is no room. */
   readonly toAcceptor: (acceptor: number, message: FromLearner) => boolean;
   readonly toLearner: (learner: number, comparisons: Comparisons) => void;
   /** All other learners, also those that are not connected. Default: `learners`. */
   readonly others?: () => readonly number[];
-  /** A newer list of members is chosen (R18). */
+  /** Called when this learner receives a newer list of members (R18). */
   readonly onMembers?: (members: ClusterMembers) => void;
   /** Asks a proposer to complete the slots [from, to) of a log. */
   readonly fillGap: (log: string, from: number, to: number) => void;
-  /** Why chosen slots are not applied yet, for people. */
+  /** Returns the explanation for a client whose chosen slots were not applied in time. */
   readonly lateBecause: () => string;
   readonly note: (note: Note) => void;
   readonly onTransaction: (slots: number, ms: number) => void;
   readonly trace?: LearnerTrace;
-  /** The process must end. */
+  /** Called on an error after which the process must end. */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** Acceptors name all their logs when a stream begins. After this many ticks, they have done so. */
+/**
+ * Ticks without any missing log before the rows of unnamed logs are discarded. Acceptors list all their logs when a
+ * stream opens, and have finished by then.
+ */
 const WHOLE_TICKS = 60;
-/** An acceptor serves only some dozen fetches of a learner at a time. */
+/**
+ * Maximum number of logs whose floor is requested per tick. An acceptor serves only a few dozen fetches of one learner
+ * at a time.
+ */
 const FLOORS_AT_ONCE = 16;
 
 export class LearnerNode {
@@ -119,7 +127,7 @@ export class LearnerNode {
   quorum: QuorumSystem;
   isStopping = false;
 
-  // From a vote to the disk.
+  // The path from a vote to the disk.
   readonly placement: Placement;
   readonly acceptors: Acceptors;
   readonly machine: Learner;
@@ -128,19 +136,19 @@ export class LearnerNode {
   readonly applier: Applier;
   readonly replica: Replica;
   readonly saving: Saving;
-  // For callers that write and read.
+  // The parts that serve writes and reads.
   readonly logs: ReplicatedLogs;
   readonly barrier: Barrier;
   readonly waiting: Waiting;
   readonly #readIndex: ReadIndex;
   readonly #awaited = new AwaitedVotes({ broadcast: (message) => this.acceptors.broadcast(message) });
-  // With other learners.
+  // The parts that compare and copy logs between learners.
   readonly agreement: Agreement;
   readonly comparison: Comparison;
   readonly copier: Copier;
   readonly copies: CopySource;
   readonly missing: MissingLogs;
-  // Giving space back, here and at the acceptors.
+  // The parts that free disk space, here and at the acceptors.
   readonly retention: Retention;
   readonly ended: EndedLogs;
   readonly defragmenter: Defragmenter;
@@ -149,14 +157,17 @@ export class LearnerNode {
   readonly #options: LearnerNodeOptions;
   readonly #ports: LearnerNodePorts;
   readonly #check: DiskCheck;
-  /** It runs fast while slots are missing, or wait to be applied. */
+  /** The ticker that fetches missing slots. It runs fast only while slots are missing or wait to be applied. */
   readonly #fetching: Ticker;
-  /** They run fast while something is applied and not on disk, or not reported. */
+  /**
+   * The tickers that check space, save, and report to acceptors. They run fast only while applied slots are unsaved or
+   * unreported.
+   */
   readonly #storing: readonly Ticker[];
   #stops: (() => void)[] = [];
-  /** Ticks in a row at which no log was known to lack anything. */
+  /** The number of consecutive ticks in which no log was stopped or missing. */
   #wholeTicks = 0;
-  /** How many of the logs that are held up have had their turn in `#askForFloors`. */
+  /** The round robin position of `#askForFloors` in the list of blocked logs. */
   #floorsAsked = 0;
 
   constructor(options: LearnerNodeOptions, ports: LearnerNodePorts) {
@@ -232,14 +243,14 @@ export class LearnerNode {
         if (!this.#check.isRunning) this.#check.begin();
       }),
     );
-    // The last process may have ended before a copied command took effect.
+    // The previous process may have crashed after copying the retention log, but before dropping the logs that it ends.
     this.ended.dropAll();
     for (const { log } of this.replica.logsWithRows()) this.applier.loadStore(log);
-    // Damage may be what ended the last process.
+    // Scan for damage at once, because damage may be what ended the previous process.
     this.#check.begin();
   }
 
-  /** Stops all requests and reports. Values that were learned before can still be applied. */
+  /** Stops all timers, requests and reports. Values that are already learned can still be applied. */
   silence(): void {
     this.isStopping = true;
     for (const stop of this.#stops.splice(0)) stop();
@@ -248,13 +259,19 @@ export class LearnerNode {
     this.copier.stop();
   }
 
-  /** Stops learning. Resolves when all that was learned is applied or waits for memory, or after `msMax`. Closing the replica saves it. */
+  /**
+   * Stops learning. Resolves when all learned values are applied or waiting for memory, or after `msMax`. They are
+   * saved when the caller closes the replica.
+   */
   async stop(msMax = Infinity): Promise<void> {
     this.silence();
     await this.applier.stop(msMax);
   }
 
-  /** Goes on in a newer configuration (R17). From this call on, pass nothing on from the acceptors of the one before. */
+  /**
+   * R17: switches to a newer configuration. After this call, the caller must deliver no more messages from the previous
+   * configuration's acceptors.
+   */
   reconfigure(configuration: Configuration): void {
     this.quorum = quorumOf(configuration);
     this.replica.known.keepLater(configuration);
@@ -269,26 +286,32 @@ export class LearnerNode {
     return (this.id - 1) % this.quorum.size;
   }
 
-  // ── questions ──────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── queries ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** What a log waits for, for people; empty if it waits for nothing. */
+  /** Describes what a log is waiting for, for status output and errors. Empty if it is not waiting. */
   waitsFor(log: string): string {
     return this.applier.waitsFor(log);
   }
 
-  /** The same for a caller whose slots have not been applied in time. */
+  /** Explains to a client why a log's slots were not applied in time. Unlike `waitsFor`, the result is never empty. */
   whyLate(log: string): string {
     return this.waitsFor(log) || this.#ports.lateBecause();
   }
 
-  /** The logs that are held up here, and of which none of these learners holds more. Clients would be no better off there. */
+  /**
+   * Returns the logs that are blocked here and in which none of the `others` is further ahead, so that clients would
+   * gain nothing by moving.
+   */
   heldUpEverywhere(others: readonly number[]): string[] {
     const isNoFurther = (log: string, id: number): boolean =>
       (this.agreement.heldBy(id, log) ?? 0) <= (this.replica.progress(log)?.next ?? 0);
     return this.applier.heldUp().filter((log) => others.every((id) => isNoFurther(log, id)));
   }
 
-  /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
+  /**
+   * Returns a message if the acceptors have trimmed values that this learner has queued but not applied, and otherwise
+   * undefined.
+   */
   overtaken(): string | undefined {
     for (const { log, floor, next } of this.machine.belowFloor())
       if (floor <= next && this.placement.owns(log))
@@ -296,7 +319,10 @@ export class LearnerNode {
     return undefined;
   }
 
-  /** Slots that are known to have votes and are not applied here, over all logs but these. */
+  /**
+   * Returns the total number of slots that are known to have votes but are not applied here, ignoring the logs in
+   * `without`.
+   */
   lag(without: readonly string[] = []): number {
     const excused = new Set(without);
     let lag = 0;
@@ -307,7 +333,7 @@ export class LearnerNode {
 
   // ── reactions ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Carries out what the Paxos learner asks for. */
+  /** Carries out an effect of the Paxos learner. */
   perform(effect: Exclude<LearnerEffect, { readonly kind: 'chosen' }>): void {
     switch (effect.kind) {
       case 'fetch':
@@ -333,7 +359,7 @@ export class LearnerNode {
     this.#fetching.wake();
   }
 
-  /** A stream to another learner is open. */
+  /** Called when a stream to another learner has opened. */
   onLearnerUp(learner: number): void {
     this.comparison.up(learner);
     this.copier.askAgain(
@@ -355,17 +381,18 @@ export class LearnerNode {
     const now = new Map(this.agreement.stopped().map((stopped) => [stopped.log, stopped]));
     const before = new Set(Array.from(this.followed.differing, ({ name }) => name));
     for (const log of before.union(now)) this.followed.transition(log, { kind: 'compared', stopped: now.get(log) });
-    // A learner that finds damage in its own state need not ask who is right.
+    // On a new mismatch, scan the disk: if the local state is damaged, it can be replaced without waiting for a
+    // majority.
     if (!before.isSupersetOf(now)) this.#check.begin();
   }
 
-  /** A log is no longer in the replica. */
+  /** Cleans up after a log has been removed from the replica. */
   onEnded(name: string): void {
     this.applier.drop(this.followed.of(name));
     this.applier.post({ kind: 'ended', log: name });
     this.agreement.drop(name);
     this.followed.transition(name, { kind: 'ended' });
-    // A log that had no place has one now, and is learned from its beginning.
+    // There is room for another log now, so retry those that were stopped by the limit on logs, from their first slot.
     for (const other of this.followed.inState('stopped').filter(({ fault }) => fault?.isFull === true)) {
       this.followed.transition(other.name, { kind: 'has a place' });
       this.applier.post({ kind: 'replaced', log: other.name, next: 0 });
@@ -376,7 +403,8 @@ export class LearnerNode {
     this.replica.end(name);
     this.onEnded(name);
     this.replica.save().catch(this.#ports.onFatal);
-    // The store may come back, and acceptors must not count this learner's last report then.
+    // Report the store's position as 0. If it moves back to this group, acceptors must not rely on this learner's last
+    // report.
     this.onAgreed(name);
   }
 
@@ -409,14 +437,14 @@ export class LearnerNode {
   #onStopChanged({ name, state, stop, isDamaged }: FollowedLog, hasNewFault: boolean): void {
     if (stop !== undefined || state === 'ended') this.waiting.stopped(name);
     if (state === 'ended') return;
-    // This learner may now hold less of the log than it has reported.
+    // Report the log to the acceptors again, because a stop can lower its durable position.
     this.#held.changed(name);
     this.#wakeStoring();
     if (!hasNewFault) return;
     this.agreement.doubt(name);
     this.applier.post({ kind: 'stopped', log: name });
     this.comparison.changed(name);
-    // A damaged key can make a correct command throw.
+    // Scan the disk when a state machine fails, because a corrupt key can make a correct command throw.
     if (this.#stops.length > 0 && !isDamaged && this.replica.hasMachine(name)) this.#check.begin();
   }
 
@@ -485,7 +513,8 @@ export class LearnerNode {
     for (const [log, slot] of this.waiting.impatient((name) => this.machine.seen(name)))
       this.applier.post({ kind: 'wanted', log, slot });
     this.applier.tick();
-    // What is applied and not on disk fills the backlog as well, and until there is room the values of new votes are dropped.
+    // Save early if the backlog is full. Applied but unsaved changes count towards it, and new votes are dropped until
+    // there is room.
     if (this.backlog.isFull) this.saving.save();
     return this.waiting.length > 0 || this.applier.needsTick;
   }
@@ -503,13 +532,17 @@ export class LearnerNode {
     for (const log of this.followed.differing) this.#yieldToMajority(log);
     for (const log of this.followed.inState('copying'))
       if (log.isDamaged) this.copier.ask(log);
-      // A change of the acceptors may have lowered the floor that it waits for.
+      // Recompute the state, because a reconfiguration may have lowered the acceptors' floor so that no copy is needed.
       else this.followed.transition(log.name, { kind: 'saved' });
-    // The replica may not have such a log, so it is not among the idle ones that are compared.
+    // Report these logs explicitly. The replica may not contain them, and then the round robin over idle logs would
+    // miss them.
     for (const log of this.missing.stoppedWithoutModule()) this.comparison.changed(log);
   }
 
-  /** A log that a majority of the learners has in another state counts as damaged, and is copied from one of them (R11). */
+  /**
+   * R11: if a majority of learners has a different state of the log, marks it as damaged, so that it is copied from one
+   * of them.
+   */
   #yieldToMajority(log: FollowedLog): void {
     const majority = this.agreement.majorityAgainst(log.name);
     if (majority.length === 0 || log.wasOutvoted || !log.isReplaceable) return;
@@ -517,7 +550,10 @@ export class LearnerNode {
     if (!log.isDamaged) this.replica.distrust(log.name, log.stop?.reason ?? '');
   }
 
-  /** A log that is held up fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
+  /**
+   * Sends empty fetches for blocked logs, whose responses carry the acceptors' floors. A blocked log fetches nothing
+   * otherwise, and would not notice that its values were trimmed.
+   */
   #askForFloors(): void {
     const logs = [...this.machine.status(this.applier.withoutFetches())].filter(({ applied, head }) => applied <= head);
     const from = this.#floorsAsked < logs.length ? this.#floorsAsked : 0;
@@ -527,7 +563,10 @@ export class LearnerNode {
         this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
   }
 
-  /** Nobody knows which log has lost its name. Its rows stay until no log lacks anything, because a person may need them. */
+  /**
+   * Discards the rows of logs whose names are corrupt, once no log has been missing for a while. Until then they may be
+   * the only copy of some log, and an operator may need them.
+   */
   #discardUnnamed(): void {
     if (this.#wholeTicks === WHOLE_TICKS) return;
     const isHeard = this.quorum.isPhase1(this.acceptors.connected) && this.acceptors.knowsAllLogs(this.quorum);

@@ -1,6 +1,7 @@
 /**
- * Which stores this learner holds (R19). When a store leaves its group, the learner stops following it at once. It keeps the data, and
- * gives copies of it, until every learner of the store's new group has all of it on disk. So no change of a placement can lose a value.
+ * Decides which stores this learner holds (R19). When a store moves to another group, this learner stops following it
+ * at once. It keeps the data, and serves copies of it, until every learner of the new group has all of it on disk. So
+ * moving a store cannot lose a value.
  */
 import type { Log } from '../../shared/base/log.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -23,14 +24,20 @@ interface Node {
   dropStore(log: string): void;
 }
 
-/** A group that has shrunk to one learner, perhaps because the others restarted without their setting, must not get the only copy. */
+/**
+ * The new group needs at least this many learners before a store is dropped here. A group may have shrunk to one by
+ * accident, if the others restarted without their `group` setting.
+ */
 const HOLDERS_MIN = 2;
 
 export class Placement {
   readonly group: string;
   readonly #node: Node;
   readonly #log: Log;
-  /** The stores that have left this group and are still here, each with what its new holders have reported since, by learner. */
+  /**
+   * For each store that has left this group but is still on disk here: the durable positions that its new holders have
+   * reported since, by learner id.
+   */
   readonly #leaving = new Map<string, Map<number, number>>();
 
   constructor(node: Node, group: string, log: Log) {
@@ -48,17 +55,19 @@ export class Placement {
     return this.#leaving.keys();
   }
 
-  /** Whether this learner learns the log. */
+  /** Whether this learner receives and applies the log's values. */
   follows(log: string): boolean {
     return follows(this.#list, this.group, log);
   }
 
-  /** The same, but false for a store that is still moving here. What such a store lacks is no fault of this learner. */
+  /**
+   * Like `follows`, but false for a store that is still moving to this group. Such a store is expected to lack slots.
+   */
   owns(log: string): boolean {
     return owns(this.#list, this.group, log);
   }
 
-  /** Throws UNAVAILABLE, so that the caller asks another learner, unless this one learns the log. */
+  /** Throws UNAVAILABLE if this learner does not follow the log, so that the client tries another learner. */
   requireFollowed(log: string): void {
     if (this.follows(log)) return;
     const groups = groupsOf(this.#list, log).join(' and ');
@@ -66,7 +75,7 @@ export class Placement {
     throw new SynodError('UNAVAILABLE', text);
   }
 
-  /** Whether another learner learns the log. */
+  /** Whether another learner follows the log. */
   isFollowedBy(learner: number, log: string): boolean {
     return this.#list === undefined || follows(this.#list, groupOfLearner(this.#list, learner), log);
   }
@@ -75,17 +84,23 @@ export class Placement {
     return this.#list === undefined || owns(this.#list, groupOfLearner(this.#list, learner), log);
   }
 
-  /** Whether the digests of another learner count for this log. Those of a store are compared within each group (R11). */
+  /**
+   * Whether to compare this log's digests with another learner. A store's digests are compared only within a group
+   * (R11).
+   */
   isPeer(learner: number, log: string): boolean {
     return !isStoreLog(log) || this.#list === undefined || groupOfLearner(this.#list, learner) === this.group;
   }
 
-  /** The value for `Learned.placedBy`. */
+  /** Returns the value for `Learned.placedBy`: the number of the list of members that places this store here, or 0. */
   placedBy(log: string): number {
     return isStoreLog(log) && this.owns(log) ? (this.#list?.number ?? 0) : 0;
   }
 
-  /** Call it at the start, and for each new list of members. Reports from before do not count: their senders may have dropped the store since. */
+  /**
+   * Call this at startup and for each new list of members. It discards earlier reports, because their senders may have
+   * dropped the store since.
+   */
   onMembers(): void {
     const { id, agreement } = this.#node;
     const peers = this.#list && learnersIn(this.#list, this.group);
@@ -93,12 +108,15 @@ export class Placement {
     this.#leaving.clear();
   }
 
-  /** A report counts only under the same list. Otherwise two groups could each drop a store on the word of the other, if it moves back. */
+  /**
+   * Records a new holder's durable position, but only if it has the same list of members. Otherwise, if a store moves
+   * back, each of two groups could drop it on the strength of the other's report.
+   */
   onReport(learner: number, { log, held, placedBy }: Learned): void {
     if (placedBy === this.#list?.number) this.#leaving.get(log)?.set(learner, held);
   }
 
-  /** Call it about once a second. */
+  /** Drops the stores that have left this group once their new holders have them. Call this about once a second. */
   tick(): void {
     const { replica, machine } = this.#node;
     for (const { log } of [...replica.logsWithRows(), ...machine.unsettled()])

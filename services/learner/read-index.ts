@@ -1,11 +1,13 @@
 /**
- * Finds the end of a log by a quorum read (R13): asks a phase-1 quorum of acceptors for the greatest slot with a vote. Every proposal
- * that was answered earlier is at or below the greatest of their replies.
+ * Finds the end of a log by a quorum read (R13), like Raft's ReadIndex. It asks a phase-1 quorum of acceptors for their
+ * "tip", the greatest slot with a vote. Every proposal that was acknowledged earlier is at or below the greatest tip.
  *
- * A read may only use a question that is sent after the read arrived. There is one question per log in flight; reads that arrive in the
- * meantime wait for the next one. A question is repeated until a quorum has replied, and replies to a repetition count as well.
+ * A read may use only a question that was sent after the read arrived. One question per log is in flight, and reads
+ * that arrive meanwhile share the next one. A question is repeated until a quorum has replied, and replies to any
+ * repetition count.
  *
- * A question first goes only to the quorum that answered the last one. If that is slow, all are asked.
+ * A question first goes only to the quorum that answered the last one. If those are slow, the other acceptors are asked
+ * too.
  */
 import { LOCAL_READ_ADVICE, SynodError } from '../../shared/base/errors.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
@@ -14,11 +16,14 @@ import { ENDED_TIP } from '../../shared/paxos/messages.ts';
 import type { Tip, TipQuestion } from '../../shared/paxos/messages.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 
-/** An acceptor drops a reply that does not fit into its queue, and readers may wait for days. Milliseconds. */
+/**
+ * Milliseconds between repetitions of a question. An acceptor drops a reply that does not fit into its queue, and a
+ * reader's timeout may be days.
+ */
 const REPEAT_MS = 1_000;
 /** How long the last quorum has for its replies before all acceptors are asked. Milliseconds. */
 const QUORUM_MS = 5;
-/** As a set of positions. */
+/** A bit set that contains every acceptor. */
 const ALL = ~0;
 
 interface Reader {
@@ -27,7 +32,7 @@ interface Reader {
 
 interface Question {
   readonly id: number;
-  /** Acceptors that replied, as a set of positions. */
+  /** A bit set, by position, of the acceptors that have replied. */
   answered: number;
   tip: number;
   readonly readers: Set<Reader>;
@@ -53,19 +58,22 @@ export class ReadIndex {
   #options: ReadIndexOptions;
   readonly #logs = new Map<string, LogQuestions>();
   #lastId = 0;
-  /** The acceptors that answered the last question, as a set of positions; 0 before the first. */
+  /** A bit set of the acceptors that answered the last question; 0 before the first. */
   #lastQuorum = 0;
 
   constructor(options: ReadIndexOptions) {
     this.#options = options;
   }
 
-  /** Questions in flight. */
+  /** The number of questions in flight. */
   get asked(): number {
     return this.#logs.size;
   }
 
-  /** The greatest slot that may be chosen by now, −1 for none, `ENDED_TIP` if the log was ended. Rejects with UNAVAILABLE if no quorum replied within `ms`. */
+  /**
+   * Resolves with the greatest slot that may be chosen by now: −1 for none, or `ENDED_TIP` if the log was ended.
+   * Rejects with UNAVAILABLE if no quorum replies within `ms`.
+   */
   ask(log: string, ms: number): Promise<number> {
     return new Promise((resolve, reject) => {
       let state = this.#logs.get(log);
@@ -84,7 +92,8 @@ export class ReadIndex {
           resolve(tip);
         },
       };
-      // R13: never into `asked`, which was sent before this read arrived.
+      // R13: wait for the next question. The one in flight was sent before this read arrived, and could miss a write
+      // that completed in between.
       of.gathering.add(reader);
       if (of.asked === undefined) this.#next(of);
     });
@@ -93,7 +102,7 @@ export class ReadIndex {
   onTip(acceptor: number, { log, id, tip }: Tip): void {
     const state = this.#logs.get(log);
     const question = state?.asked;
-    // A reply to an old question.
+    // Ignore a reply to an earlier question.
     if (state === undefined || question?.id !== id) return;
     if (tip >= ENDED_TIP) return this.#answer(state, ENDED_TIP);
     question.answered |= 1 << acceptor;
@@ -108,7 +117,7 @@ export class ReadIndex {
     this.#next(state);
   }
 
-  /** R17: all answers to a question must come from one configuration, so every question begins again. */
+  /** R17: restarts every question, because all its replies must come from one configuration. */
   reconfigure(quorum: QuorumSystem): void {
     this.#options = { ...this.#options, quorum };
     this.#lastQuorum = 0;
@@ -118,12 +127,12 @@ export class ReadIndex {
     }
   }
 
-  /** There is a new stream to an acceptor: questions without a reply are sent again. */
+  /** Call this when an acceptor has connected. It resends the questions that this acceptor has not answered. */
   onUp(acceptor: number): void {
     for (const state of this.#logs.values()) this.#send(1 << acceptor, state);
   }
 
-  /** To those of these acceptors that have not replied. */
+  /** Sends the log's current question to those in the bit set `acceptors` that have not replied. */
   #send(acceptors: number, { log, asked }: LogQuestions): void {
     if (asked === undefined) return;
     const question = { kind: 'tip?', log, id: asked.id } as const;
@@ -132,7 +141,10 @@ export class ReadIndex {
       if ((acceptors & ~asked.answered & (1 << acceptor)) !== 0) send(acceptor, question);
   }
 
-  /** Asks these acceptors, and then the others, or all again. */
+  /**
+   * Asks `acceptors` now. Without a quorum of replies, a first attempt is followed by one to the remaining acceptors,
+   * and later ones go to all.
+   */
   #sendUntilAnswered(state: LogQuestions, acceptors: number, isFirst: boolean): void {
     state.stopRepeating = this.#options.clock.after(isFirst ? QUORUM_MS : REPEAT_MS, () => {
       this.#sendUntilAnswered(state, isFirst ? ~acceptors : ALL, false);
@@ -153,7 +165,7 @@ export class ReadIndex {
     else this.#sendUntilAnswered(state, this.#lastQuorum, true);
   }
 
-  /** A reader gave up. A question without readers makes room for the next one. */
+  /** Removes a reader that has timed out. If the question in flight has no readers left, the next one starts. */
   #leave(state: LogQuestions, reader: Reader): void {
     state.gathering.delete(reader);
     state.asked?.readers.delete(reader);

@@ -1,4 +1,4 @@
-/** When a learner is ready: each check returns true, or what is wrong, for people. */
+/** A learner's readiness checks. Each returns true, or a message that says what is wrong. */
 import type { Clock } from '../../shared/base/clock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { isProbeLog } from '../../shared/base/limits.ts';
@@ -6,19 +6,19 @@ import type { Timing } from '../../shared/base/timing.ts';
 import type { LearnerNode } from './node.ts';
 import { reused } from './reused.ts';
 
-/** A learner with more missing slots than this is catching up. */
+/** A learner with more missing slots than this counts as catching up, and is not ready. */
 const LAG_SLOTS_MAX = 100_000;
 
 export interface ReadinessPorts {
-  /** This learner's number. */
+  /** This learner's id. */
   readonly id: number;
   readonly clock: Clock;
   readonly timing: Timing;
   /** The other learners that are connected. */
   readonly connected: () => readonly number[];
-  /** Why an acceptor cannot be reached, by its position. */
+  /** Returns why the acceptor at this position cannot be reached, or undefined if it can. */
   readonly trouble: (acceptor: number) => string | undefined;
-  /** Why nothing is saved; undefined while the disk has space. */
+  /** Returns why saves are blocked, or undefined while the disk has space. */
   readonly whyFull: () => string | undefined;
 }
 
@@ -27,9 +27,12 @@ export class Readiness {
   readonly #ports: ReadinessPorts;
   readonly #startedAt: number;
   readonly #stuck = new StuckLogs();
-  /** Logs that do not go on, as of the last `look`. */
+  /** The logs that lack slots and have made no progress recently, as of the last `refresh`. */
   stalled: readonly string[] = [];
-  /** Call it now and then. It asks whether anybody has more of those logs: the checks only read the answers. */
+  /**
+   * Updates `stalled`, and asks the other learners whether they have more of those logs. The checks only read the
+   * responses, so call this periodically.
+   */
   readonly look: () => void;
 
   constructor(node: LearnerNode, ports: ReadinessPorts) {
@@ -42,17 +45,20 @@ export class Readiness {
     });
   }
 
-  /** How many logs have been stalled for long. */
+  /** The number of logs that lack slots and have made no progress for two minutes. */
   get stuck(): number {
     return this.#stuck.look(this.#node.machine.unsettled(), this.#ports.clock.now()).stuck.length;
   }
 
-  /** True if this learner hears a quorum; otherwise why not. */
+  /** Returns true if a quorum of acceptors is connected and answering, and otherwise a message that says why not. */
   hears(): true | string {
     return this.#node.acceptors.hears(this.#node.quorum, this.#ports.trouble);
   }
 
-  /** Why this learner learns nothing, for callers; undefined if it hears a quorum, or may still be connecting. */
+  /**
+   * Returns a message for clients if this learner cannot learn for lack of a quorum of acceptors. Undefined if it has
+   * one, or has only just started.
+   */
   deafness(): string | undefined {
     const { clock, timing } = this.#ports;
     const hears = this.hears();
@@ -60,7 +66,10 @@ export class Readiness {
     return `this learner hears too few acceptors: ${hears}`;
   }
 
-  /** Throws UNAVAILABLE unless this start has heard a quorum. A subscriber keeps to the cluster id that it is told, and this one may be mistyped. */
+  /**
+   * Throws UNAVAILABLE unless this process has reached a quorum of acceptors, which confirms its cluster id. A
+   * subscriber adopts the id that it receives, and this learner's may be mistyped.
+   */
   requireConfirmed(): void {
     const hears = this.hears();
     if (hears === true || this.#node.acceptors.knowsAllLogs(this.#node.quorum)) return;
@@ -83,7 +92,8 @@ export class Readiness {
         const lag = missingSlots();
         return lag > LAG_SLOTS_MAX ? `catching up: ${lag} slots are missing` : (node.overtaken() ?? true);
       },
-      // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
+      // Stay unready until all missing logs are copied. Other learners may have the only copies, so automation must not
+      // go on to replace their disks.
       copies: () =>
         node.acceptors.knowsAllLogs(node.quorum)
           ? copies()
@@ -93,7 +103,10 @@ export class Readiness {
     };
   }
 
-  /** Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served. */
+  /**
+   * Counts the unapplied slots, except in logs that are lost or are no further at other learners. Those may never catch
+   * up, and must not keep this learner from serving the rest.
+   */
   #missingSlots(): number {
     const node = this.#node;
     const connected = this.#ports.connected();
@@ -103,7 +116,7 @@ export class Readiness {
 
   #checkCopies(): true | string {
     const { missing, placement } = this.#node;
-    // Probes are no values.
+    // Ignore the proposers' probe logs, which hold no user data.
     const logs = missing.toCopy().filter((log) => !isProbeLog(log) && placement.owns(log));
     if (logs.length === 0) return true;
     const connected = this.#ports.connected();
@@ -138,12 +151,18 @@ interface Progress {
   readonly head: number;
 }
 
-/** Finds logs that do not go on. Sums over all logs cannot tell, because the probes of proposers always do. */
+/**
+ * Finds logs that make no progress. A sum over all logs would not show them, because the proposers' probe logs always
+ * advance.
+ */
 export class StuckLogs {
-  /** Logs that lacked slots at the last look: how far they were applied, and since when. */
+  /** The logs that lacked slots at the last `update`: their applied position, and since when it has been unchanged. */
   #behind = new Map<string, { readonly applied: number; readonly since: number }>();
 
-  /** Which of these logs lack slots, and have applied none for ten seconds (stalled) and for two minutes (stuck). Call it now and then. */
+  /**
+   * Returns which of these logs lack slots and have applied none for ten seconds (`stalled`) or two minutes (`stuck`).
+   * Call this periodically.
+   */
   look(logs: Iterable<Progress>, now: number): { readonly stalled: string[]; readonly stuck: string[] } {
     const before = this.#behind;
     this.#behind = new Map();

@@ -1,7 +1,8 @@
 /**
- * How stores and state machines reach consensus. A command goes to a proposer, in a session of this learner, and is answered where it is
- * applied: matched by session and sequence number, without waiting for the proposer. It is sent again unchanged until it is chosen, and the
- * log's session table lets it take effect once (R12).
+ * How a learner gets the commands of stores and state machines into their logs. It sends each command to a proposer, in
+ * its own client session. The caller gets the result when this learner applies the command, which it recognizes by
+ * session and sequence number; it need not wait for the proposer's response. A command is resent unchanged until it is
+ * chosen, and the log's session table makes it take effect only once (R12).
  */
 import { Backoff } from '../../shared/base/backoff.ts';
 import { joined } from '../../shared/base/bytes.ts';
@@ -24,19 +25,22 @@ import type { FollowedLogs } from './followed-logs.ts';
 
 export interface ReplicatedLog {
   /**
-   * Resolves once the command is applied at this learner. Rejects with a SynodError that says whether it may take effect (R15).
-   * `onApplied` gets the result before any later command is applied.
+   * Resolves once the command is applied at this learner. Rejects with a SynodError whose outcome says whether the
+   * command may still take effect (R15). `onApplied` gets the result before any later command is applied.
    */
   execute(command: Uint8Array, deadline: Deadline, onApplied?: (result: CommandResult) => void): Promise<Result>;
-  /** Resolves once everything is applied here that was acknowledged anywhere before the call (R13). */
+  /** R13: resolves once this learner has applied every command that was acknowledged anywhere before the call. */
   barrier(timeoutMs: number): Promise<void>;
 }
 
 export interface Deadline {
   readonly timeoutMs: number;
-  /** The time of a command that is chosen, as long as this learner is applying a long one of its log. Default: `timeoutMs`. */
+  /**
+   * A longer timeout for a command that is already chosen, while this learner is busy applying a long command of the
+   * same log. Default: `timeoutMs`.
+   */
   readonly longMs?: number;
-  /** Read again and again: true once the caller has left. */
+  /** Polled while the command waits. True once the caller has cancelled. */
   readonly isCancelled?: boolean;
 }
 
@@ -49,14 +53,14 @@ export interface Result {
 export interface Proposals {
   readonly firstSequence: number;
   readonly payloads: Uint8Array[];
-  /** For each payload, the tag of its request. */
+  /** The request tags of all payloads, concatenated. Absent if the commands have no request ids. */
   readonly requests?: Uint8Array;
   readonly acknowledged: number;
-  /** An earlier attempt may take effect. */
+  /** True if an earlier attempt of these commands may have taken effect, or still may. */
   readonly retry: boolean;
 }
 
-/** What comes of a stream to a proposer. `leader`: the proposer that leads the log, if that is known. */
+/** An event on a stream to a proposer. `leader` is the id of the proposer that leads the log, if that is known. */
 export type StreamEvent =
   | { readonly kind: 'welcome'; readonly session: number; readonly leader: number | undefined }
   | {
@@ -73,7 +77,7 @@ export interface StreamHello {
   readonly log: string;
   /** The secret from which the client id is derived. */
   readonly key: Uint8Array;
-  /** Undefined: the proposer opens one. */
+  /** The session to continue. If undefined, the proposer opens a new one. */
   readonly session: number | undefined;
 }
 
@@ -83,15 +87,15 @@ export interface ProposalStream {
 }
 
 export interface Proposers {
-  /** The ids of those that are worth a try. */
+  /** Returns the ids of the connected proposers, or of all if none is connected. */
   reachable(): readonly number[];
-  /** Why none has been reachable for a while, for people; undefined if one is. */
+  /** Returns an error message if no proposer has been reachable for a while, and otherwise undefined. */
   whyUnreachable(): string | undefined;
-  /** `listener` is never called before this returns. */
+  /** Opens a stream for commands to a proposer. `listener` is never called before this returns. */
   open(proposer: number, hello: StreamHello, listener: (event: StreamEvent) => void): ProposalStream;
 }
 
-/** What is needed of the learner that applies the logs. */
+/** The parts of the learner node that `ReplicatedLogs` uses. */
 export interface Applying {
   readonly replica: Pick<Replica, 'progress' | 'isInCommand' | 'resultOfRequest'>;
   readonly followed: Pick<FollowedLogs, 'stopOf' | 'requireUnstopped'>;
@@ -104,7 +108,7 @@ export interface ReplicatedLogPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly timing: Timing;
-  /** Draws the secret of a new session. */
+  /** Generates the random secret key of a new session. */
   readonly newKey: () => Uint8Array;
   readonly proposers: Proposers;
   readonly learner: Applying;
@@ -128,17 +132,26 @@ export class ReplicatedLogs {
     };
   }
 
-  /** As `execute` of the log, for a command with a request id. If that took effect before, the slot and the result are those of the first time. */
+  /**
+   * Like `ReplicatedLog.execute`, for a command with a request id. If that id took effect before, this resolves with
+   * the original slot and result.
+   */
   executeRequest(log: string, command: Uint8Array, tag: Uint8Array, deadline: Deadline): Promise<Result> {
     return this.#execute(log, { command, deadline, onApplied: undefined, tag });
   }
 
-  /** A command of any learner took effect. */
+  /**
+   * Call this for every command that takes effect, whichever learner proposed it. It resolves the waiting caller, if
+   * there is one.
+   */
   applied(log: string, slot: number, command: Command, result: CommandResult): void {
     this.#logs.get(log)?.applied(slot, command, result);
   }
 
-  /** To be called now and then: a proposer need not keep a stream for each of a thousand quiet stores. */
+  /**
+   * Closes the streams of idle logs, so that a proposer need not keep one for each of a thousand quiet stores. Call
+   * this periodically.
+   */
   closeIdle(): void {
     for (const log of this.#logs.values()) log.closeIfIdle();
   }
@@ -156,7 +169,7 @@ export class ReplicatedLogs {
   }
 }
 
-/** The window of a stream: bytes of commands that are sent and not chosen yet. */
+/** The flow control window of a stream: maximum bytes of commands that are sent but not yet chosen. */
 const WINDOW_BYTES = 2 * LIMITS.messageBytesMax;
 
 interface Order {
@@ -166,27 +179,27 @@ interface Order {
   readonly tag: Uint8Array | undefined;
 }
 
-/** A command without an answer. */
+/** A command whose caller is still waiting for the result. */
 interface Pending extends Order {
   readonly since: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: SynodError) => void;
-  /** 0 until it is sent in a session. */
+  /** The command's sequence number in the session, or 0 until it has been assigned one. */
   sequence: number;
   state: 'unsent' | 'sent' | 'chosen' | 'done';
-  /** Valid once it is chosen. */
+  /** The command's slot. Valid only once it is chosen. */
   slot: number;
-  /** An attempt before the present one may take effect. */
+  /** True if an earlier attempt may have taken effect, or still may. */
   isInDoubt: boolean;
 }
 
 interface Session {
   readonly key: Uint8Array;
   readonly client: string;
-  /** Undefined until a proposer has opened it. */
+  /** The session's number. Undefined until a proposer has opened the session. */
   number: number | undefined;
   lastSequence: number;
-  /** It takes no new commands. Another one follows once all in it have their answers. */
+  /** True if the session accepts no new commands. A new session replaces it once all its commands have finished. */
   isOver: boolean;
 }
 
@@ -196,7 +209,7 @@ interface Link {
   isWelcome: boolean;
 }
 
-/** The commands of this learner in one log. */
+/** Proposes this learner's commands to one log, through one session and one stream at a time. */
 class SessionLog {
   readonly #log: string;
   readonly #ports: ReplicatedLogPorts;
@@ -204,30 +217,38 @@ class SessionLog {
   readonly #roundTrip: RoundTrip;
   /** Commands without a sequence number, the oldest first. */
   readonly #queue = new Fifo<Pending>();
-  /** The others, by ascending number. */
+  /** The unfinished commands that have a sequence number, in ascending order of that number. */
   readonly #numbered = new Map<number, Pending>();
   #session: Session;
   #link: Link | undefined;
   #sentBytes = 0;
-  /** Some that have a number must be sent again. */
+  /** True if some commands in `#numbered` must be sent again. */
   #mustResend = false;
   #isFlushDue = false;
   #isBackingOff = false;
   #cancelTick: (() => void) | undefined;
   #tickAt = Infinity;
-  /** Where the next stream goes. */
+  /** The id of the proposer to try first for the next stream. */
   #preferred: number | undefined;
-  /** The proposer that failed last. It is not moved to for a while, even if it leads: others forward to it. */
+  /**
+   * The proposer that failed last. For a while the stream does not move to it even if it leads, because other proposers
+   * can forward to it.
+   */
   #failed: { readonly proposer: number; readonly until: number } | undefined;
-  /** Streams in a row that failed before their welcome. */
+  /** The number of consecutive streams that were refused before their welcome message. */
   #refusals = 0;
-  /** How long the proposer has owed an answer. It is summed up tick by tick, so that a pause of this process does not count. */
+  /**
+   * How long a response from the proposer has been outstanding. This is summed tick by tick, so that a pause of this
+   * process does not count.
+   */
   #silentMs = 0;
-  /** Each stream in a row that stays silent gets twice the time. */
+  /** The number of consecutive streams that timed out, up to 2. Each doubles the timeout of the next stream. */
   #silences = 0;
-  /** Why the last attempt failed, for people. */
+  /** Why the last attempt failed, for error messages. */
   #trouble = '';
-  /** Below this slot are commands that were chosen, and given up before they were applied. */
+  /**
+   * One above the highest slot of a store's command that was chosen, but whose caller timed out before it was applied.
+   */
   #givenUp = 0;
   #usedAt = 0;
 
@@ -287,7 +308,7 @@ class SessionLog {
     this.#close();
   }
 
-  /** All slots below are applied here. */
+  /** All slots of the log below this one are applied at this learner. */
   get #applied(): number {
     return this.#ports.learner.replica.progress(this.#log)?.next ?? 0;
   }
@@ -298,7 +319,7 @@ class SessionLog {
 
   // ── sending ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Commands that come together leave together. */
+  /** Sends in a microtask, so that commands submitted in the same turn go out in one message. */
   #flushSoon(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -324,10 +345,11 @@ class SessionLog {
     this.#send(link, this.#takeNew());
   };
 
-  /** Gives numbers to as many commands as the windows of the session and of the stream allow. */
+  /** Assigns sequence numbers to as many queued commands as the session's window and the stream's window allow. */
   #takeNew(): Pending[] {
     const session = this.#session;
-    // Callers that gave up make room for new ones, so without this there would be no end to what waits in the log.
+    // Send nothing new until the commands of timed-out callers are applied. Each timeout frees room in the window, so
+    // the unapplied backlog could otherwise grow without bound.
     const isBehind = this.#givenUp > 0 && this.#applied < this.#givenUp;
     if (session.isOver || isBehind) return [];
     const taken: Pending[] = [];
@@ -343,7 +365,7 @@ class SessionLog {
     return taken;
   }
 
-  /** No number up to this one is sent again. */
+  /** The highest sequence number up to which all commands have finished, and so will never be sent again. */
   get #acknowledged(): number {
     return (this.#numbered.keys().next().value ?? this.#session.lastSequence + 1) - 1;
   }
@@ -440,7 +462,10 @@ class SessionLog {
     }
   }
 
-  /** Any proposer forwards to the leader, so going there only saves a hop. */
+  /**
+   * Moves the stream to the log's leader, if it is reachable. This only saves a hop, because any proposer forwards to
+   * the leader.
+   */
   #follow(link: Link, leader: number | undefined): void {
     if (leader === undefined || leader === link.proposer) return;
     const { clock, proposers } = this.#ports;
@@ -454,14 +479,15 @@ class SessionLog {
   #onBroken({ proposer, isWelcome }: Link, error: SynodError): void {
     this.#trouble = error.message;
     const { clock, timing } = this.#ports;
-    // One that has served this stream may only have been slow for a moment.
+    // Avoid the proposer only briefly if it had accepted this stream, because it may just have been slow for a moment.
     this.#failed = { proposer, until: clock.now() + (isWelcome ? timing.tickMs : timing.stallMs) };
     this.#preferred = proposer + 1;
     this.#close();
     this.#refusals = isWelcome || isTransient(error) ? 0 : this.#refusals + 1;
     if (this.#refusals < Math.max(1, this.#ports.proposers.reachable().length)) return this.#backOff();
     this.#refusals = 0;
-    // Other settings or credentials are not the doing of the caller, who may try another learner.
+    // Every proposer refuses this learner's settings or credentials. That is not the client's fault, so report
+    // UNAVAILABLE and let it try another learner.
     const refusal = new SynodError('UNAVAILABLE', `proposers refuse this learner: ${error.message}`);
     this.failAll(error.code === 'NOT_FOUND' ? error : refusal);
   }
@@ -489,7 +515,10 @@ class SessionLog {
     if (this.#queue.length > 0) this.#flushSoon();
   }
 
-  /** A request whose slot is applied, and which still waits, has taken effect in an earlier attempt, or in a log that was copied here. */
+  /**
+   * Resolves a command with a request id from its stored result, if its slot is already applied. That happens when an
+   * earlier attempt took effect, or when the slot arrived in a copy of the log.
+   */
   #answerIfKept(pending: Pending): void {
     const { tag, state, slot } = pending;
     if (tag === undefined || state !== 'chosen' || slot >= this.#applied) return;
@@ -508,18 +537,19 @@ class SessionLog {
     this.#trouble = error.message;
     pending.isInDoubt ||= error.outcome === 'unknown';
     this.#move(pending, 'unsent');
-    // Room for request ids comes only after minutes, and each further attempt would take a slot.
+    // Leave transient refusals to be retried, except a full table of request ids: room appears only after minutes, and
+    // every retry would use up a slot.
     if (isTransient(error) && error.reason !== 'too-many-request-ids') return;
     if (!SESSION_OVER.has(error.code)) return this.#fail(pending, error);
     this.#session.isOver = true;
     if (pending.isInDoubt) return this.#fail(pending, error);
-    // R12: only a command that had no effect in this session may be sent in another one.
+    // R12: queue the command for the next session. This is safe only because it certainly had no effect in this one.
     this.#numbered.delete(pending.sequence);
     pending.sequence = 0;
     this.#queue.push(pending);
   }
 
-  /** A command that has no number must have been taken from the queue. */
+  /** Marks a command as done. If it has no sequence number, the caller must remove it from `#queue`. */
   #finish(pending: Pending): void {
     this.#move(pending, 'done');
     this.#numbered.delete(pending.sequence);
@@ -533,13 +563,15 @@ class SessionLog {
       const outcome = state === 'sent' || isInDoubt ? 'unknown' : 'none';
       return pending.reject(new SynodError(error.code, error.message, outcome, error));
     }
-    // The end of a long message is cut off on its way, and the advice matters more than the words of a module.
+    // Shorten the message before appending the advice, because long messages are truncated in transit and the advice
+    // matters more than a module's error text.
     const again = pending.tag === undefined ? 'do not send it again' : 'send it again only with the same request id';
     const advice = `The command is chosen in slot ${slot} and takes effect when that slot is applied: ${again}`;
     pending.reject(new SynodError(error.code, `${shortened(error.message, 800)}. ${advice}`, 'unknown', error));
   }
 
-  // ── time: one timer for all commands, and only while one waits ─────────────────────────────────────────────────────────
+  // ── timeouts: one timer for all commands, running only while some are waiting
+  // ──────────────────────────────────────────
 
   #tickWithin(ms: number, now: number): void {
     const waitMs = Math.max(0, Math.min(ms, this.#ports.timing.heartbeatMs));
@@ -577,12 +609,13 @@ class SessionLog {
     wanted = Math.max(wanted, this.#givenUp - 1);
     if (wanted >= this.#applied) learner.applier.post({ kind: 'wanted', log: this.#log, slot: wanted });
     if (this.#isIdle) return;
-    // A tick looks at every command, and in an outage one of thousands runs out of time each millisecond.
+    // Limit the tick rate. Each tick visits every command, and during an outage one of thousands times out every
+    // millisecond.
     this.#tickWithin(Math.max(timing.heartbeatMs / 10, leftMs), now);
     this.#flush();
   }
 
-  /** Why a command waits no longer; undefined if it does. */
+  /** Returns the error with which a waiting command must fail now, or undefined if it should keep waiting. */
   #whyOver({ state, slot, deadline }: Pending, waitedMs: number): SynodError | undefined {
     const { learner, proposers, timing } = this.#ports;
     const { timeoutMs, longMs = timeoutMs } = deadline;
@@ -600,7 +633,7 @@ class SessionLog {
         `log "${log}" is applied here up to slot ${this.#applied}; the rest did not come in time: ${learner.whyLate(log)}`,
       );
     }
-    // Early, so that the caller has time left for another learner.
+    // If no proposer is reachable, fail before the deadline, so that the client has time to try another learner.
     const unreachable = waitedMs >= Math.min(timeoutMs / 2, timing.tickMs) ? proposers.whyUnreachable() : undefined;
     if (unreachable !== undefined) return new SynodError('UNAVAILABLE', unreachable);
     if (waitedMs < timeoutMs) return undefined;
@@ -611,16 +644,22 @@ class SessionLog {
     ).because('not-chosen');
   }
 
-  /** A proposer that is paused or partitioned breaks no stream. */
+  /**
+   * Treats the stream as broken if the proposer has been silent for too long. A paused or partitioned proposer does not
+   * close its streams.
+   */
   #watchStream(elapsedMs: number): void {
     const link = this.#link;
     if (link === undefined || (link.isWelcome && this.#sentBytes === 0)) return;
-    // Only an answer ends the silence: callers may give up sooner than the limit, one after the other.
+    // Only a response resets this time. It must not restart with each command, because callers may all time out sooner
+    // than the limit.
     this.#silentMs += elapsedMs;
     const { roundMs, stallMs } = this.#ports.timing;
-    // Round trips of small commands say nothing of large ones, and sending those again only makes the cluster slower.
+    // Allow extra time for large commands. The measured round trips may be those of small ones, and resending large
+    // ones only slows the cluster.
     const bulkMs = roundMs * Math.floor(this.#sentBytes / LIMITS.batchBytesMax);
-    // At least half a round, so that the commands are at the next proposer when that one takes over from a silent leader.
+    // The limit is at least half an election round, so that the commands reach the next proposer about when it takes
+    // over from a silent leader.
     const limitMs = Math.min(2 * this.#roundTrip.timeoutMs * 2 ** this.#silences + bulkMs, stallMs);
     if (this.#silentMs <= limitMs) return;
     this.#silences = Math.min(this.#silences + 1, 2);

@@ -1,7 +1,8 @@
 /**
- * What `synod backup` has last said of its backup. A learner only passes it on, so that `synodctl status` and the
- * metrics tell of a backup that has died, too. It is kept in memory: in a log, each report would have to be backed up.
- * Only the fact that a backup is expected is replicated, so that a missing report is noticed after a restart.
+ * The latest report from `synod backup`. A learner relays it in `synodctl status` and its metrics, so that a backup
+ * process that has died is noticed too. Reports are kept only in memory, because each one written to a log would itself
+ * have to be backed up. Only the fact that a backup is expected is replicated, so that a missing report is noticed
+ * after a restart.
  */
 import type { Clock } from '../../shared/base/clock.ts';
 import { shortened, SynodError } from '../../shared/base/errors.ts';
@@ -13,7 +14,7 @@ const SPANS_MAX = 100;
 export class ReportedBackup {
   readonly #clock: Clock;
   readonly #readFacts: () => ClusterFacts;
-  /** `pointAt`: the newest point that can be restored, by this process's clock. */
+  /** The latest report. `pointAt` is the time of the newest restorable point, on this process's clock. */
   #last: { readonly report: BackupReport; readonly pointAt: number } | undefined;
 
   constructor(clock: Clock, readFacts: () => ClusterFacts) {
@@ -26,12 +27,13 @@ export class ReportedBackup {
       return this.#readFacts().backup === 'expected';
     } catch (error) {
       if (!(error instanceof SynodError)) throw error;
-      // The log that holds the fact is stopped at this learner. The status must still answer, because it reports that.
+      // The log that holds this fact is stopped here. Guess instead of throwing, because the status must still be
+      // served to report that stop.
       return this.#last !== undefined;
     }
   }
 
-  /** Of backups in several places, the one with the newest point counts. */
+  /** Stores a report. If backups to several targets are reporting, the one with the newest restorable point is kept. */
   take(report: BackupReport): void {
     const target = shortened(report.target);
     const pointAt = this.#clock.now() - report.ageMs;
@@ -40,7 +42,10 @@ export class ReportedBackup {
     this.#last = { report: { ...report, target, failure, missing, spans: report.spans.slice(-SPANS_MAX) }, pointAt };
   }
 
-  /** The last report, with the age that it has now. Undefined also after an operator has withdrawn the backup. */
+  /**
+   * The latest report, with its age brought up to date. Undefined if there is none, or if an operator has withdrawn the
+   * backup.
+   */
   get report(): BackupReport | undefined {
     const last = this.isExpected ? this.#last : undefined;
     return last && { ...last.report, ageMs: Math.round(this.#clock.now() - last.pointAt) };

@@ -3,10 +3,13 @@ import type { Clock } from '../../shared/base/clock.ts';
 
 interface Waiter {
   readonly log: string;
-  /** All slots below must be applied. */
+  /** The waiter needs all slots below this one to be applied. */
   readonly next: number;
   readonly since: number;
-  /** A quorum reported votes for these slots. Otherwise `next` is only what the caller says. */
+  /**
+   * True if a quorum has reported votes up to `next`. Otherwise `next` came from a client, and those slots may not
+   * exist.
+   */
   readonly wanted: boolean;
   readonly end: (isApplied: boolean) => void;
 }
@@ -15,7 +18,9 @@ interface Waiter {
 const PATIENCE_MS = 100;
 
 export class Waiting {
-  /** Has the votes of a log come at once, and not in batches, until the returned function is called. */
+  /**
+   * Makes the acceptors send a log's votes immediately instead of in batches, until the returned function is called.
+   */
   readonly attend: (log: string) => () => void;
   readonly #clock: Clock;
   readonly #onWait: () => void;
@@ -23,7 +28,7 @@ export class Waiting {
   readonly #listeners = new Map<string, Set<() => void>>();
   #count = 0;
 
-  /** `onWait`: somebody has begun to wait. */
+  /** `onWait` is called whenever a caller begins to wait. */
   constructor(clock: Clock, attend: Waiting['attend'] = () => () => undefined, onWait = (): void => undefined) {
     this.#onWait = onWait;
     this.#clock = clock;
@@ -54,8 +59,8 @@ export class Waiting {
   }
 
   /**
-   * Calls `listener` whenever more of the log is applied, or when it stops. Call the returned function to end this. If a
-   * client waits for that, `attend` as well.
+   * Calls `listener` whenever more of the log is applied, or when it stops, until the returned function is called. If a
+   * client is waiting for the new entries, also call `attend`.
    */
   listen(log: string, listener: () => void): () => void {
     add(this.#listeners, log, listener);
@@ -64,26 +69,26 @@ export class Waiting {
     };
   }
 
-  /** All slots of the log below `next` can be read. */
+  /** Wakes the waiters and listeners of a log whose slots below `next` are now applied. */
   applied(log: string, next: number): void {
     for (const waiter of this.#waiters.get(log) ?? []) if (waiter.next <= next) waiter.end(true);
     for (const listener of this.#listeners.get(log) ?? []) listener();
   }
 
-  /** Ends, with false, every wait for slots that a quorum reported. */
+  /** Resolves with false every wait for slots that a quorum reported. */
   endWanted(): void {
     for (const waiters of this.#waiters.values()) for (const waiter of waiters) if (waiter.wanted) waiter.end(false);
   }
 
-  /** The log is stopped: no caller waits for it any longer. */
+  /** Resolves with false every wait on a log that has stopped, and notifies its listeners. */
   stopped(log: string): void {
     for (const waiter of this.#waiters.get(log) ?? []) waiter.end(false);
     for (const listener of this.#listeners.get(log) ?? []) listener();
   }
 
   /**
-   * The greatest slot of each log that somebody has been waiting for too long. What only the caller says counts below `seen`, the end of
-   * the slots that are known to exist.
+   * Returns, for each log, the greatest slot for which a caller has waited longer than `PATIENCE_MS`. A slot that only
+   * a client named is capped by `seen`, the end of the slots known to exist.
    */
   impatient(seen: (log: string) => number): Map<string, number> {
     const out = new Map<string, number>();

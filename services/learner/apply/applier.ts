@@ -29,32 +29,41 @@ export interface ApplierPorts {
   /** Runs the callback once, after the event that is being handled. */
   readonly soon: (callback: () => void) => void;
   readonly scheduler: Scheduler;
-  /** It gets every event while somebody follows the trace. */
+  /** Receives every event of the Paxos learner while a client is following the trace. */
   readonly trace?: LearnerTrace;
   readonly onFatal: (error: unknown) => void;
 }
 
-/** The learner that the applier works for. */
+/** The parts of the learner node that the applier uses. */
 export interface ApplierOwner {
   readonly machine: Learner;
   readonly replica: Replica;
   readonly followed: FollowedLogs;
   readonly backlog: Backlog;
   readonly placement: Placement;
-  /** Carries out what the Paxos learner asks for, other than applying values. */
+  /** Carries out an effect of the Paxos learner, other than applying chosen values. */
   perform(effect: Exclude<LearnerEffect, { readonly kind: 'chosen' }>): void;
-  /** All slots below `next` can be read. */
+  /** Called when all slots of the log below `next` are applied and readable. */
   onApplied(log: string, next: number): void;
   onNeedsTick(): void;
 }
 
-/** A log with this many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */
+/**
+ * A log counts as far behind once this many bytes wait to be applied. This equals the journal space that acceptors
+ * allow a stopped log.
+ */
 export const BEHIND_BYTES = 4 * 1024 * 1024;
-/** So is a log with this many slots. The queue gets only a window of slots, so the bytes of small commands would never tell. */
+/**
+ * A log also counts as far behind with this many unapplied slots. Only a window of slots enters the queue, so small
+ * commands would never reach `BEHIND_BYTES`.
+ */
 export const BEHIND_SLOTS = 20_000;
-/** A command counts as long after this many milliseconds. A learner that is catching up passes many that pause for less. */
+/**
+ * A command counts as long-running after this many milliseconds. A learner that is catching up meets many commands that
+ * yield for less.
+ */
 const LONG_COMMAND_MS = 2_000;
-/** A paused command whose changes take this part of the backlog's memory counts as large. */
+/** A running command counts as large once its changes take this fraction of the backlog's memory. */
 const LARGE_COMMAND_PART = 1 / 32;
 
 export class Applier {
@@ -63,11 +72,14 @@ export class Applier {
   readonly #inbox: Inbox<LearnerEvent, LearnerEffect>;
   /** The logs that have `work`. */
   readonly #busy = new Set<FollowedLog>();
-  /** The logs that got values from the events that are being handled. */
+  /** The logs that received chosen values in the current round of events. They are scheduled when the round ends. */
   readonly #fresh = new Set<FollowedLog>();
-  /** A state machine holds the changes of a command in memory until its end, so only one large command goes on at a time (R14). */
+  /**
+   * R14: the log whose large command may run. Only one may, because a state machine holds a command's changes in memory
+   * until it ends.
+   */
   #inLargeCommand: FollowedLog | undefined;
-  /** These are called whenever a log may have gone on. */
+  /** Listeners that are called whenever any log may have made progress. */
   readonly #onProgress = new Set<() => void>();
   #isStopped = false;
 
@@ -89,13 +101,19 @@ export class Applier {
 
   // ── events ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A message from the acceptor at this position in the configuration. */
+  /**
+   * Passes a message from the acceptor at position `from` to the Paxos learner. Votes are dropped if their log's
+   * backlog is full.
+   */
   heard(from: number, message: ToLearner): void {
     const isKept = message.kind !== 'votes' || this.#node.backlog.admits(message.log);
     this.#inbox.post(isKept ? { kind: 'acceptor', from, message } : withoutVotes(from, message));
   }
 
-  /** News of a log that was ended or has left this group does not reach the machine, which would begin to learn that log again. */
+  /**
+   * Passes an event to the Paxos learner. Events for a log that was ended or has moved to another group are dropped,
+   * because they would make it learn that log again.
+   */
   post(event: LearnerEvent): void {
     const { replica, placement } = this.#node;
     if ('log' in event && event.kind !== 'ended') {
@@ -104,7 +122,7 @@ export class Applier {
     this.#inbox.post(event);
   }
 
-  /** Builds the index of a store, before anything more is applied to its log. */
+  /** Schedules the building of a store's index, ahead of any batches of its log. */
   loadStore(name: string): void {
     const { replica, followed } = this.#node;
     if (!replica.needsStoreLoad(name)) return;
@@ -117,17 +135,20 @@ export class Applier {
     return this.#busy.values().some(({ name }) => this.#node.replica.needsStoreLoad(name));
   }
 
-  /** A copy has replaced the log. What waited is dropped, and the machine learns on from the end of the copy. */
+  /**
+   * Call this after a copy has replaced the log. It drops the queued batches, and makes the Paxos learner continue at
+   * the end of the copy.
+   */
   replaced(log: FollowedLog): void {
     const next = this.#applied(log.name);
     this.drop(log);
-    // This must come before any other event, which could yield slots that the copy already has.
+    // Handle this ahead of the queued events, which could deliver slots that the copy already contains.
     this.#inbox.handleNow({ kind: 'replaced', log: log.name, next });
     this.loadStore(log.name);
     this.#node.onApplied(log.name, next);
   }
 
-  /** Forgets what waits to be applied to a log. A command that has paused never goes on. */
+  /** Discards a log's queued batches, and abandons its running command if there is one. */
   drop(log: FollowedLog): void {
     this.#node.backlog.waitingBytes -= log.work?.bytes ?? 0;
     log.work = undefined;
@@ -135,21 +156,25 @@ export class Applier {
     if (this.#inLargeCommand === log) this.#inLargeCommand = undefined;
   }
 
-  /** Whether slots are missing, or wait for their turn or for room. */
+  /** Whether `tick` has work: slots are missing, batches are queued, a caller is waiting, or the backlog is full. */
   get needsTick(): boolean {
     return (
       this.#node.machine.behind > 0 || this.#busy.size > 0 || this.#onProgress.size > 0 || this.#node.backlog.isFull
     );
   }
 
-  /** Call it often while `needsTick`. It tells the machine that time has passed. Nothing is requested for logs that have no room. */
+  /**
+   * Lets the Paxos learner request missing slots, except for logs without room in the backlog. Call this often while
+   * `needsTick` is true.
+   */
   tick(): void {
     const { machine, backlog } = this.#node;
-    // A save may have made room.
+    // Reschedule the logs that were waiting for memory, because a save may have freed some.
     this.#wake();
     if (machine.behind === 0 || (backlog.isFull && machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG))) return;
     const full = [...this.#withoutRoom(), ...backlog.withoutSpace, ...this.#node.placement.leaving];
-    // The tick goes behind what the sockets hold. After a stall of this process, it would ask for votes that have come long ago.
+    // Post the tick only after pending socket data is handled. Otherwise, after a stall of this process, it would
+    // request votes that have already arrived.
     this.#ports.soon(() => this.#inbox.post({ kind: 'tick', full }));
   }
 
@@ -158,7 +183,10 @@ export class Applier {
     return this.#until(() => this.#node.backlog.hasRoomFor(log));
   }
 
-  /** Resolves when everything that was learned is applied or waits for memory, or after `msMax`, because a command may never end. */
+  /**
+   * Stops learning. Resolves when all learned values are applied or waiting for memory, or after `msMax`, because a
+   * command may never end.
+   */
   async stop(msMax = Infinity): Promise<void> {
     const { clock } = this.#ports;
     const end = clock.now() + msMax;
@@ -202,12 +230,13 @@ export class Applier {
       }
       for (const listener of this.#onProgress) listener();
     };
-    // The scheduler sees two clients, so that thousands of logs of one kind do not delay one of the other.
+    // Schedule system logs and plain logs as two separate clients, so that thousands of logs of one kind cannot delay
+    // one of the other.
     const client = log.name.startsWith(RESERVED_LOG_PREFIX) ? 'machines' : 'plain logs';
     this.#ports.scheduler.do(laneOf(work), client, apply, isStoreLog(log.name) ? log.name : undefined);
   }
 
-  /** Applies a log for as long as the scheduler has time. */
+  /** Applies a log's queued batches until the scheduler's time slice ends. */
   #apply(log: FollowedLog, work: Work): void {
     const hasMore = (): boolean => log.work === work && (work.running !== undefined || work.batches.length > 0);
     while (hasMore() && !this.#waitsForMemory(log)) {
@@ -223,7 +252,7 @@ export class Applier {
     this.#schedule(log);
   }
 
-  /** Applies one batch, or up to the next pause of a long command. */
+  /** Applies one batch, or continues a long command up to its next yield. */
   #step(log: FollowedLog, work: Work): void {
     const { replica, backlog } = this.#node;
     if (work.running === undefined) {
@@ -231,7 +260,7 @@ export class Applier {
       work.running = { steps: replica.apply(chosen), bytes: chosen.batch.bytes.length };
     }
     const isDone = work.running.steps.next().done === true;
-    // The result of a command may have ended this very log.
+    // Stop if handling a command's result has ended this same log, which discards its work.
     if (log.work !== work) return;
     if (this.#isLarge(log)) this.#inLargeCommand ??= log;
     else if (this.#inLargeCommand === log) this.#inLargeCommand = undefined;
@@ -246,14 +275,15 @@ export class Applier {
   }
 
   /**
-   * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what commands leave in memory. They
-   * wait, before each batch and wherever they pause, until the changes before them are on disk.
+   * Whether a state machine's log must wait for a save, or for another log's large command. This is checked before each
+   * batch and at each yield. The queue's limit alone does not bound memory, because a command of a few bytes may change
+   * many megabytes.
    */
   #waitsForMemory(log: FollowedLog): boolean {
     const { replica, backlog } = this.#node;
     const isShort =
       replica.unsavedBytes >= backlog.bytesMax || ((this.#inLargeCommand ?? log) !== log && this.#isLarge(log));
-    // The commands of these two logs are small, and may end the log that the others wait for.
+    // The retention and stores logs never wait. Their commands are small, and may end the log that blocks the others.
     return isShort && replica.hasMachine(log.name) && log.name !== RETENTION_LOG && log.name !== STORES_LOG;
   }
 
@@ -278,9 +308,12 @@ export class Applier {
     });
   }
 
-  // ── what holds a log up ────────────────────────────────────────────────────────────────────────────────────────────
+  // ── why a log is not progressing ───────────────────────────────────────────────────────────────────────────────────
 
-  /** Whether the log's unapplied backlog is too large for it to take new values, which the acceptors would all have to keep. */
+  /**
+   * Whether so much of the log is unapplied that new commands should be refused, because the acceptors would have to
+   * keep them all.
+   */
   isFarBehind(log: string): boolean {
     const { machine, backlog, followed } = this.#node;
     const work = followed.find(log)?.work;
@@ -290,20 +323,23 @@ export class Applier {
     );
   }
 
-  /** The logs that wait for a long command, for a load, or for space. */
+  /** Returns the logs that are blocked by a long command, by the loading of their store, or by a lack of disk space. */
   heldUp(): string[] {
     const before = this.#ports.clock.now() - LONG_COMMAND_MS;
     const inLongCommand = [...this.#busy].filter(({ work }) => (work?.paused?.since ?? Infinity) <= before);
     return [...new Set([...inLongCommand.map(({ name }) => name), ...this.#node.backlog.withoutSpace])];
   }
 
-  /** The same, and the logs that wait behind them for room in the queue. What waits only for a save goes on soon. */
+  /**
+   * Returns the blocked logs, and those that get no room in the queue because of them. Without blocked logs it returns
+   * none: a log that waits only for a save continues soon.
+   */
   withoutFetches(): string[] {
     const heldUp = this.heldUp();
     return heldUp.length === 0 ? [] : [...new Set([...heldUp, ...this.#withoutRoom()])];
   }
 
-  /** What a log waits for, for people; empty if it waits for nothing. */
+  /** Describes what a log is waiting for, for status output and errors. Empty if it is not waiting. */
   waitsFor(name: string): string {
     const { machine, replica, followed } = this.#node;
     const log = followed.find(name);
@@ -332,12 +368,18 @@ export class Applier {
   }
 }
 
-/** A long command shares its time with clients, because it may never end. */
+/**
+ * Picks the scheduler lane. A long command runs in the clients' lane, because it may never end and would starve them
+ * otherwise.
+ */
 function laneOf({ running }: Work): Lane {
   return running === undefined ? 'member' : 'client';
 }
 
-/** The votes stay at the acceptor, and are fetched later. The machine only learns that their slots exist (R14). */
+/**
+ * R14: replaces a votes message with a notice that its slots exist. The Paxos learner fetches the votes from the
+ * acceptor later.
+ */
 function withoutVotes(from: number, { log, first, count, watermark }: Votes): LearnerEvent {
   const message = { kind: 'head', log, highest: first + count - 1, watermark, floor: 0 } as const;
   return { kind: 'acceptor', from, message };

@@ -1,6 +1,6 @@
 /**
- * Which logs can take more values (R14). What is chosen and not on disk yet has a share of the memory, and no log takes all of it. For
- * a log without room, the learner drops the values of new votes, remembers that the slots exist, and fetches them later.
+ * Bounds the memory of values that are chosen but not yet saved (R14), and keeps any one log from taking all of it. For
+ * a log without room, the learner drops new votes, remembers that their slots exist, and fetches them later.
  */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
@@ -10,22 +10,25 @@ import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 
-/** Why a large plain log does not go on, for people. */
+/** The message for a large log without a state machine that is paused because the disk is nearly full. */
 export const NO_SPACE =
   "this learner's disk is nearly full, so large logs wait: give it more space, or drop values (synodctl log trim, keep or end)";
 
-/** A plain log of this size gets nothing of the disk's reserve. */
+/** A log without a state machine that has at least this many bytes is paused while the disk is nearly full. */
 const LARGE_LOG_BYTES = 1024 * 1024;
-/** What the log that ends logs may queue beyond the limit. It is ample, because other logs overshoot the limit by their last batches. */
+/**
+ * Bytes that the retention log, whose commands free space, may queue beyond the limit. The margin is wide, because each
+ * of the other logs can overshoot the limit by its last batch.
+ */
 const RELIEF_BYTES = 16 * 1024 * 1024;
 
 export class Backlog {
   readonly bytesMax: number;
-  /** Bytes of all batches that wait or are being applied. The applier counts them. */
+  /** Bytes of all batches that are queued or being applied. The applier updates this. */
   waitingBytes = 0;
-  /** Messages of votes whose values were dropped, since the start. */
+  /** The number of vote messages dropped since the process started. */
   dropped = 0;
-  /** As of the last `look`. */
+  /** Whether the disk was nearly full at the last call of `checkSpace`. */
   isDiskNearlyFull = false;
   readonly #replica: Replica;
   readonly #followed: FollowedLogs;
@@ -52,13 +55,16 @@ export class Backlog {
     return this.#withoutSpace;
   }
 
-  /** A log may have as many bytes waiting as it leaves free for the others. The commands that free a full disk must always pass. */
+  /**
+   * Whether a log may queue more values. A log can queue only as many bytes as remain free for the others. The
+   * retention log has extra room, because its commands free disk space.
+   */
   hasRoomFor(log: string): boolean {
     const own = this.#followed.find(log)?.work?.bytes ?? 0;
     return this.bytes + own < this.bytesMax + (log === RETENTION_LOG ? RELIEF_BYTES : 0);
   }
 
-  /** Whether the values of new votes are kept. */
+  /** Whether new votes for this log can be kept. If not, counts them as dropped. */
   admits(log: string): boolean {
     const hasRoom = this.hasRoomFor(log);
     if (hasRoom && this.#followed.find(log)?.lacksSpace !== true) return true;
@@ -68,8 +74,9 @@ export class Backlog {
   }
 
   /**
-   * Call it a few times a second while it returns true. On a full disk every save waits, also one that would free space. So large plain
-   * logs leave the reserve to the others, above all to the commands that trim and end logs.
+   * Pauses large plain logs while the disk is nearly full, and resumes them afterwards. On a completely full disk every
+   * save would block, even one that frees space, so the reserve must be left for the commands that trim and end logs.
+   * Call this a few times a second while it returns true.
    */
   look(): boolean {
     if (this.bytes < this.bytesMax / 2) this.#shortage.end();

@@ -1,14 +1,14 @@
-/** The work on a learner's disk that no caller waits for: saving what is applied, and reading everything now and then to find damage. */
+/** Background work on a learner's disk: saving applied changes, and periodically scanning all rows for damage. */
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import { beatOf } from '../../../shared/base/ticker.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 
-/** Rows that nobody needs any more are removed a few at a time. */
+/** Maximum number of obsolete rows deleted before one save. */
 export const SWEPT_ROWS = 4_000;
 
-/** This much is saved without waiting for the interval, because all of a transaction is handed to LMDB without a pause. */
+/** Save early once this many bytes are unsaved, because a transaction is handed to LMDB in one blocking step. */
 const MUCH_BYTES = 512 * 1024;
 
 interface Node {
@@ -16,16 +16,16 @@ interface Node {
   readonly retention: { boundMachineLogs(): void };
 }
 
-/** One transaction at a time, and none while nothing changes. */
+/** Decides when to save the replica. It runs one transaction at a time, and none while nothing changes. */
 export class Saving {
   readonly #replica: Replica;
   readonly #node: Node;
   readonly #clock: Clock;
   readonly #onSaved: (slots: number, ms: number) => void;
-  /** When the save under way began. */
+  /** When the running save began; undefined if there is none. */
   #since: number | undefined;
   readonly #intervalMs: number;
-  /** The number of the interval with the last save. */
+  /** The index of the interval (see `beatOf`) in which the last save began. */
   #beat: number;
   #isSweeping = false;
 
@@ -38,22 +38,26 @@ export class Saving {
     this.#onSaved = onSaved;
   }
 
-  /** How long the disk has taken for the save under way, 0 if there is none. */
+  /** How many milliseconds the running save has taken so far, or 0 if there is none. */
   get ms(): number {
     return this.#since === undefined ? 0 : this.#clock.now() - this.#since;
   }
 
-  /** A transaction costs milliseconds however small it is, so a few changes wait for the interval. Returns as `save`. */
+  /**
+   * Saves once per interval, or sooner if much is unsaved, because even a tiny transaction costs milliseconds. Returns
+   * false if all is on disk.
+   */
   tick(): boolean {
     const bytes = this.#replica.unsavedBytes;
     const isDue = beatOf(this.#clock.now(), this.#intervalMs) > this.#beat;
     return isDue || this.#isSweeping || bytes >= MUCH_BYTES ? this.save() : bytes > 0;
   }
 
-  /** False if all is on disk. */
+  /** Starts a save unless one is running. Returns false if everything is already on disk. */
   save(): boolean {
     if (this.#since !== undefined) return true;
-    // Rows are removed only right before a save, because the removal waits in memory, and a full disk may delay the save for long.
+    // Delete rows only just before a save. Deletions take memory until they are saved, and a full disk may delay saves
+    // for a long time.
     this.#node.retention.boundMachineLogs();
     this.#isSweeping = this.#replica.sweep(SWEPT_ROWS);
     this.#beat = beatOf(this.#clock.now(), this.#intervalMs);
@@ -65,7 +69,7 @@ export class Saving {
         this.#since = undefined;
         this.#onSaved(slots, ms);
       },
-      // The replica reports its failure itself.
+      // Ignore the error here: the replica also emits it as a `failed` event.
       () => undefined,
     );
     return true;
@@ -83,12 +87,14 @@ interface DiskCheckPorts {
   readonly scheduler: Scheduler;
 }
 
-/** R16. It rests between its steps, so that it takes little of the disk and of the processor. */
+/**
+ * R16: scans the whole replica for damage in the background. It sleeps between steps, to use little disk and CPU time.
+ */
 export class DiskCheck {
   readonly #node: CheckedNode;
   readonly #ports: DiskCheckPorts;
   #steps: Generator<void, void> | undefined;
-  /** Another check was asked for since this one began, which may have passed the log that has damage. */
+  /** True if another scan was requested during this one, which may already have passed the damaged log. */
   #isAskedAgain = false;
   #cancelRest = (): void => undefined;
 
@@ -101,7 +107,7 @@ export class DiskCheck {
     return this.#steps !== undefined;
   }
 
-  /** Now, or after the check that is under way. */
+  /** Starts a scan now, or after the running one has finished. */
   begin(): void {
     this.#isAskedAgain = this.isRunning;
     if (this.isRunning) return;
@@ -130,9 +136,12 @@ export class DiskCheck {
   };
 }
 
-/** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
+/**
+ * Scans the logs, and then the key order. The logs come first because that scan finds most damage and stops only the
+ * affected log.
+ */
 function* checkAll({ replica, applier }: CheckedNode): Generator<void, void> {
-  // A load verifies every row of its store, and clients wait for it.
+  // Wait until all stores are loaded: clients are waiting for that, and loading verifies every row anyway.
   while (applier.isLoadingStore) yield;
   yield* replica.check();
   yield* replica.checkKeys();

@@ -1,10 +1,11 @@
 /**
- * Decides whether this learner's state is the same as that of the others (R11), by comparing digests at fixed slots and at the end of
- * idle logs.
+ * Decides whether this learner's state matches that of the others (R11), by comparing digests at checkpoints and at the
+ * end of idle logs.
  *
- * The state is *agreed* up to the greatest slot where another learner had the same digest, and only that much may be trimmed. If digests
- * differ, a majority of all learners decides: a learner whose state differs from the majority's copies that. Without a majority it is
- * unknown which state is right, so every learner that differs stops the log. Other logs continue.
+ * A log is *agreed* up to the greatest slot where another learner had the same digest, and acceptors may trim it only
+ * that far. If digests differ, a majority of all learners decides, and a learner that differs from the majority copies
+ * the log from it. Without a majority the right state is unknown, so every learner that sees a difference stops that
+ * log. Other logs continue.
  */
 import { toHex } from '../../../shared/machine/bytes.ts';
 import { isStoreLog } from '../../../shared/machine/stores.ts';
@@ -15,7 +16,7 @@ import type { Stopped } from '../../../shared/replica/types.ts';
 
 /** The verdict on one log whose digests differ. */
 export type Verdict =
-  /** Another learner differs; a majority, including this learner, agrees. */
+  /** Another learner differs, but a majority has this learner's state. */
   | { readonly kind: 'upheld'; readonly text: string }
   /** No state has a majority. */
   | { readonly kind: 'diverged'; readonly text: string }
@@ -32,20 +33,23 @@ export interface Divergence {
 
 /** What another learner has reported about one log. */
 interface Report {
-  /** The greatest slot at which it had the same digest, and that digest. */
+  /** The greatest slot at which the other learner had the same digest, and that digest. */
   equal: { readonly slot: number; readonly digest: Uint8Array } | undefined;
-  /** All slots below are on its disk. */
+  /** The other learner has all slots below this one on its disk. */
   held: number | undefined;
-  /** The learner whose state it has copied, while others have not confirmed that state; otherwise 0. */
+  /** The id of the learner from which it copied the log, while that copy is unconfirmed; otherwise 0. */
   source: number;
 }
 
 interface Compared {
-  /** Another learner had the same digest at this slot. */
+  /** The greatest slot at which another learner had the same digest. */
   agreed: number;
-  /** By learner. This learner has one too, for its `source`. */
+  /** Reports by learner id. This learner has an entry too, which records only its `source`. */
   readonly reports: Map<number, Report>;
-  /** If the log here is an unconfirmed copy, this learner has applied the slots from this one on itself. */
+  /**
+   * If the local log is an unconfirmed copy, the slot where the copy ended. This learner applied the later slots
+   * itself.
+   */
   copiedBelow: number;
 }
 
@@ -54,9 +58,15 @@ function differsIn({ mine, theirs }: Divergence, learner: number): boolean {
 }
 
 export class Agreement {
-  /** False until the list of members has arrived, if only DNS names the learners. No majority is counted until then. */
+  /**
+   * Whether all learners are known. If only DNS names them, this is false until the list of members arrives, and no
+   * majority is counted.
+   */
   knowsAll = true;
-  /** The number of learners in this one's group, which alone count for a store (R19). Undefined: all learners count. */
+  /**
+   * The number of learners in this learner's group. Only they count for a store's majority (R19). If undefined, all
+   * learners count.
+   */
   groupSize: number | undefined;
   #learners: number;
   readonly #checkpointSlots: number;
@@ -65,7 +75,7 @@ export class Agreement {
   readonly #divergences = new Map<string, Divergence>();
   #mismatches = 0;
 
-  /** `learners`: the number of learners, this one included. `self`: its own number. */
+  /** `learners` is the number of learners including this one, and `self` is this learner's id. */
   constructor(learners: number, checkpointSlots = CHECKPOINT_SPACING.slots, self = 0) {
     this.#self = self;
     this.#checkpointSlots = checkpointSlots;
@@ -78,7 +88,7 @@ export class Agreement {
     this.knowsAll = knowsAll;
   }
 
-  /** No other learner counts for this log. */
+  /** Whether this is the only learner that holds the log, so that there is none to compare with. */
   isAloneWith(log: string): boolean {
     return this.#countFor(log) === 1 && this.knowsAll;
   }
@@ -87,7 +97,9 @@ export class Agreement {
     return isStoreLog(log) ? (this.groupSize ?? this.#learners) : this.#learners;
   }
 
-  /** The digests of a learner no longer count: it has a new disk, or has left the cluster. */
+  /**
+   * Discards all digests and positions that a learner has reported, because it has a new disk or has left the cluster.
+   */
   forget(learner: number): void {
     for (const compared of this.#logs.values()) {
       const report = compared.reports.get(learner);
@@ -96,7 +108,7 @@ export class Agreement {
     for (const log of this.#divergences.keys()) this.withdraw(learner, log);
   }
 
-  /** The learner's digest of a log no longer counts: it found damage there. */
+  /** Discards a learner's digest of one log, for example because it has found that log damaged. */
   withdraw(learner: number, log: string): void {
     const report = this.#logs.get(log)?.reports.get(learner);
     if (report !== undefined) report.equal = undefined;
@@ -107,8 +119,9 @@ export class Agreement {
   }
 
   /**
-   * Another learner has applied the slots of a log below `next`. If it differed at a later slot, that no longer counts: it may run on a
-   * healthy backup, and could not catch up while the log has diverged. It is compared again when it gets there.
+   * Records that another learner has applied a log's slots below `next`. If it had differed at a later slot, that
+   * difference is discarded: it may have been restored from a good backup, and could not catch up while the log counts
+   * as diverged. It is compared again when it reaches that slot.
    */
   reached(learner: number, log: string, next: number): void {
     const divergence = this.#divergences.get(log);
@@ -116,12 +129,15 @@ export class Agreement {
     if (next === 0 || wentBack) this.withdraw(learner, log);
   }
 
-  /** The log has stopped here, or a copy has replaced it: who was equal to the state before says nothing about the state now. */
+  /**
+   * Forgets which learners had equal digests. Call this when the local log has stopped or was replaced by a copy,
+   * because those matches were with the old state.
+   */
   doubt(log: string): void {
     for (const report of this.#logs.get(log)?.reports.values() ?? []) report.equal = undefined;
   }
 
-  /** The log was ended. */
+  /** Forgets everything about a log that was ended. */
   drop(log: string): void {
     this.#logs.delete(log);
     this.#divergences.delete(log);
@@ -160,7 +176,10 @@ export class Agreement {
     return true;
   }
 
-  /** The log of a learner, which may be this one, is an unconfirmed copy from `source`; 0 if it is not. `next` is at or after its end. */
+  /**
+   * Records that a learner's log (possibly this learner's) is an unconfirmed copy from `source`, or is not if `source`
+   * is 0. `next` is a slot at or after the end of the copy.
+   */
   copied(learner: number, log: string, source: number, next = 0): void {
     if (source === 0 && this.#logs.get(log)?.reports.has(learner) !== true) return;
     this.#reportOf(learner, log).source = source;
@@ -172,8 +191,9 @@ export class Agreement {
   }
 
   /**
-   * Whether it no longer matters where this learner's copy came from: all other learners have the same state, or a majority of learners
-   * that are no copies. The source alone is never enough, and neither is a digest that covers only a part of the copy.
+   * Whether this learner's copy of a log is confirmed: all other learners have the same digest, or a majority does
+   * whose logs are not copies themselves. The copy's source alone is never enough, and neither is a digest at a slot
+   * before the copy's end.
    */
   isConfirmed(log: string): boolean {
     const { reports, copiedBelow } = this.#comparedOf(log);
@@ -199,7 +219,10 @@ export class Agreement {
     }));
   }
 
-  /** Learners that were equal at this slot or above count from the start of a divergence. Otherwise one that has diverged would stop the log here each time that it differs anew. */
+  /**
+   * Returns the learners already known to match this one at `slot` or above, to seed a new divergence. Without them,
+   * each new mismatch from one diverged learner would stop the local log until the others had reported again.
+   */
   #equalAt(log: string, slot: number, mine: Uint8Array): Divergence['theirs'] {
     const theirs = new Map<number, Uint8Array>();
     for (const [learner, { equal }] of this.#comparedOf(log).reports) {
@@ -209,21 +232,22 @@ export class Agreement {
     return theirs;
   }
 
-  /** Whether a difference at a higher slot must be judged anew. */
+  /** Whether a mismatch at a higher slot should replace the recorded divergence. */
   #isNews(log: string, divergence: Divergence, learner: number, slot: number): boolean {
     const { slot: before, mine, theirs } = divergence;
     if (slot <= before) return false;
     const said = theirs.get(learner);
     if (said !== undefined && bytesEqual(said, mine)) return true;
-    // A learner with another state than the majority differs from then on, which says nothing about this learner.
+    // If a majority has decided already, later mismatches are expected from the outvoted learner and prove nothing new.
     if (this.#majorityOf(log, divergence) !== undefined) return false;
-    // The digest at the end of a log is available only while the log is idle. Once the log has moved on, a later one decides.
+    // A divergence between checkpoints cannot be decided once the log moves on, because a digest at the log's end is
+    // available only while it is idle. Replace it with the later one.
     return before % this.#checkpointSlots !== 0;
   }
 
   /**
-   * The digest that a majority of all learners has, if there is one. A copy has not applied the log itself, so it only repeats its
-   * source, and the two count once. That ends if the source turns out to have another digest.
+   * Returns the digest that a majority of all learners has, if any. An unconfirmed copy only repeats its source's
+   * state, so the two count as one learner, unless the source turns out to have a different digest.
    */
   #majorityOf(log: string, divergence: Divergence): string | undefined {
     if (!this.knowsAll) return undefined;
@@ -241,19 +265,21 @@ export class Agreement {
     return undefined;
   }
 
-  /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
+  /** Returns the slot up to which the log is both durable here (`held`) and confirmed by another learner's digest. */
   agreed(log: string, held: number): number {
     // The only learner has no one to compare with: its state is the only one.
     if (this.isAloneWith(log) && !this.#divergences.has(log)) return held;
     return Math.min(this.#logs.get(log)?.agreed ?? 0, held);
   }
 
-  /** Another learner has all slots of the log below `held` on disk. */
+  /** Records that another learner has all slots of the log below `held` on disk. */
   holds(learner: number, log: string, held: number): void {
     this.#reportOf(learner, log).held = held;
   }
 
-  /** Up to where another learner has the log on disk, as it last said; undefined if it has not. */
+  /**
+   * Returns the durable position that another learner last reported for the log, or undefined if it has reported none.
+   */
   heldBy(learner: number, log: string): number | undefined {
     return this.#logs.get(log)?.reports.get(learner)?.held;
   }
@@ -263,7 +289,7 @@ export class Agreement {
     for (const [log, divergence] of this.#divergences) yield { log, ...divergence };
   }
 
-  /** Takes up a divergence that an earlier start has left open. */
+  /** Restores an unresolved divergence that was saved before this process started. */
   restore(log: string, divergence: Divergence): void {
     this.#divergences.set(log, divergence);
   }
@@ -277,7 +303,10 @@ export class Agreement {
     return new Map([...this.#divergences].map(([log, divergence]) => [log, this.#judge(log, divergence)]));
   }
 
-  /** The learners that share another state of the log than this one, if they are a majority; otherwise none. */
+  /**
+   * Returns the learners of the majority if their state of the log differs from this learner's, and otherwise an empty
+   * list.
+   */
   majorityAgainst(log: string): number[] {
     const divergence = this.#divergences.get(log);
     if (divergence === undefined || this.#isUpheld(log, divergence)) return [];
@@ -285,7 +314,7 @@ export class Agreement {
     return [...divergence.theirs].flatMap(([learner, digest]) => (toHex(digest) === right ? learner : []));
   }
 
-  /** The state of the majority is on disk here, in the place of the one that differed. */
+  /** Ends a divergence, after this learner has saved a copy of the majority's state in place of its own. */
   settle(log: string): void {
     this.#divergences.delete(log);
   }
@@ -293,7 +322,8 @@ export class Agreement {
   /** The logs that this learner must stop, and up to which slot other learners agreed. */
   stopped(): Stopped[] {
     const stopped: Stopped[] = [];
-    // This runs for every answer of a learner, and the words of a verdict take long to make.
+    // Build the verdict's text only for logs that must stop: it is slow to format, and this runs for every response
+    // from a learner.
     for (const [log, divergence] of this.#divergences)
       if (!this.#isUpheld(log, divergence))
         stopped.push({ log, slot: this.#logs.get(log)?.agreed ?? 0, reason: this.#judge(log, divergence).text });
@@ -341,10 +371,10 @@ export class Agreement {
   }
 }
 
-/** Hex digits of a digest that a message shows, if these are enough to tell the digests apart. */
+/** Messages show only this many hex digits of each digest, provided that these tell the digests apart. */
 const SHOWN_DIGITS = 16;
 
-/** The learners with the same state, by their digest. Undefined stands for this one. */
+/** The ids of the learners that have each digest (in hex). `undefined` stands for this learner. */
 type Groups = ReadonlyMap<string, readonly (number | undefined)[]>;
 
 function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Groups {

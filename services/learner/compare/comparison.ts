@@ -1,6 +1,7 @@
 /**
- * Learners tell one another how far their logs are, and compare digests of their state (R11): a few times a second for logs that
- * changed, once more when they come to rest, round robin for idle logs, and for all logs when a stream is new.
+ * The exchange in which learners report their log positions and compare digests (R11). A log is reported in every tick
+ * in which it changed, and once more when it becomes idle. Idle logs are reported round robin, and all logs when a
+ * stream opens.
  */
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
@@ -12,13 +13,13 @@ import type { Agreement, Divergence } from './agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 import type { Placement } from '../placement.ts';
 
-/** What one learner tells another. */
+/** The digests and log positions that one learner sends to another. */
 export interface Comparisons {
   readonly digests: readonly Digest[];
   readonly learned: readonly Learned[];
 }
 
-/** The learner whose logs are compared. */
+/** The parts of the learner node that the comparison uses. */
 export interface Compared {
   readonly id: number;
   readonly replica: Replica;
@@ -26,24 +27,30 @@ export interface Compared {
   readonly followed: FollowedLogs;
   readonly scheduler: Scheduler;
   readonly placement: Placement;
-  /** Another learner has all slots of the log below `next`. */
+  /** Called when another learner reports that it has all slots of the log below `next`. */
   onKnown(log: string, next: number): void;
-  /** Learners agree on more of the log. */
+  /** Called when the slot up to which another learner has the same digest has risen. */
   onAgreed(log: string): void;
-  /** More is known about digests that differ, or they no longer do. `agreement` has the verdicts. */
+  /** Called when a digest mismatch has appeared, changed or ended. The verdicts are in `agreement`. */
   onDivergence(): void;
 }
 
 type Send = (learner: number, comparisons: Comparisons) => void;
 
 const LOGS_A_TICK = 1_000;
-/** Logs that have come to rest, in one tick. With the longest names, the message still fits. The others wait for the next tick. */
+/** Maximum number of newly idle logs reported in one tick, so that the message fits even with the longest names. */
 const RESTED_LOGS_A_TICK = 2_000;
-/** Idle logs that are told of in each tick: those on which the others do not agree yet keep the acceptors' journals from being trimmed. */
+/**
+ * How many idle logs of each kind are reported per tick. Logs whose end is not confirmed yet (`large` and `open`) get
+ * more turns, because they keep the acceptors from trimming their journals.
+ */
 const IDLE_LOGS_A_TICK = { large: 100, open: 100, agreed: 20 };
-/** Idle logs with at least so many bytes have their own turn, so that they do not wait behind small ones. */
+/**
+ * Unconfirmed idle logs of at least this many bytes have their own round robin, so that they do not wait behind small
+ * ones.
+ */
 const LARGE_BYTES = 64 * 1024;
-/** Idle logs that are looked at for each kind. */
+/** Maximum number of logs examined per tick in the search for idle logs of one kind. */
 const LOOKED_AT_A_TICK = 5_000;
 const DIGEST_BYTES = 32;
 
@@ -57,15 +64,24 @@ interface Gathered {
 export class Comparison {
   readonly #node: Compared;
   readonly #send: Send;
-  /** The learners that are connected, and the logs that each is to be told of. */
+  /** For each connected learner, the logs that are yet to be reported to it. */
   readonly #changed = new Map<number, Set<string>>();
   /** Logs that changed since the last tick. */
   readonly #moving = new Set<string>();
-  /** Logs whose ends are to be compared next. The turns of idle logs are too slow for a client that makes many. */
+  /**
+   * Logs that have just become idle, whose end digests are compared next. The round robin would be too slow when a
+   * client creates many logs.
+   */
   readonly #rested = new Set<string>();
-  /** Each kind has its own turn: a search for the few of one kind would pass over the many of the other. */
+  /**
+   * The round robin position for each kind of idle log. With a shared one, the search for a rare kind would skip the
+   * turns of a common kind.
+   */
   readonly #idle = new Map<IdleKind, Iterator<LogProgress>>();
-  /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
+  /**
+   * For each log that is stalled here, the applied positions that connected learners have reported since, by learner
+   * id.
+   */
   #stalled = new Map<string, Map<number, number>>();
   #divergences: Iterator<Divergence & { readonly log: string }> | undefined;
   #isLoading = false;
@@ -75,7 +91,7 @@ export class Comparison {
     this.#send = send;
   }
 
-  /** A stream to another learner is open: it is told of all logs. */
+  /** Call this when a stream to another learner opens. All logs are then reported to it. */
   up(learner: number): void {
     this.#changed.set(learner, new Set(this.#node.replica.names()));
   }
@@ -85,7 +101,7 @@ export class Comparison {
     for (const said of this.#stalled.values()) said.delete(learner);
   }
 
-  /** A learner is no longer a member, or began again on an empty disk: see `Agreement.forget`. */
+  /** Discards a learner's digests, because it has left the cluster or has started again on an empty disk. */
   forget(learner: number): void {
     const { agreement } = this.#node;
     const hadDiverged = agreement.hasDiverged();
@@ -93,28 +109,31 @@ export class Comparison {
     if (hadDiverged) this.#node.onDivergence();
   }
 
-  /** Takes up the divergences that an earlier start has left open, by log. */
+  /** Restores the unresolved divergences, by log, that were saved before this process started. */
   restore(divergences: ReadonlyMap<string, Divergence>): void {
     for (const [log, divergence] of divergences) this.#node.agreement.restore(log, divergence);
     this.#node.onDivergence();
   }
 
-  /** More of a log can be read here. */
+  /** Marks a log to be reported to all connected learners in the next tick. */
   changed(log: string): void {
     for (const logs of this.#changed.values()) logs.add(log);
     this.#moving.add(log);
     this.#rested.delete(log);
   }
 
-  /** These logs do not go on here. The next tick asks how far the others are, unless one has said that it has more. Call it now and then. */
+  /**
+   * Sets the logs that are stalled here. The next tick asks the other learners for their positions in each, unless one
+   * is already known to be ahead. Call this periodically.
+   */
   askAbout(logs: readonly string[]): void {
     this.#stalled = new Map(logs.map((log) => [log, this.#stalled.get(log) ?? new Map<number, number>()]));
     for (const [log, said] of this.#stalled) if (!this.#isFurtherElsewhere(log, said)) this.changed(log);
   }
 
   /**
-   * The stalled logs of which all `connected` learners have answered that they have no more. Silence does not count: a learner that is far
-   * behind has many logs that only wait for their turn.
+   * Returns the stalled logs in which all `connected` learners have reported being no further ahead. A missing response
+   * does not count, because a learner that is far behind has many logs that are merely waiting for their turn.
    */
   noFurtherElsewhere(connected: readonly number[]): string[] {
     return [...this.#stalled]
@@ -148,7 +167,10 @@ export class Comparison {
     }
   }
 
-  /** By log. Open ends for which there is no time left wait for a later tick. */
+  /**
+   * Computes the end digests of idle logs, by name. If the time slice runs out, the remaining unconfirmed logs wait for
+   * a later tick.
+   */
   #digestsAtRest(logs: readonly string[]): Map<string, Digest | undefined> {
     const digests = new Map<string, Digest | undefined>();
     for (const log of new Set(logs))
@@ -158,7 +180,10 @@ export class Comparison {
     return digests;
   }
 
-  /** Takes in what another learner tells, and returns this learner's digests at the same slots. Throws INVALID_ARGUMENT. */
+  /**
+   * Builds the response to another learner's message: this learner's digests at the same slots, and its positions.
+   * Throws INVALID_ARGUMENT.
+   */
   answer(told: Comparisons): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
     for (const digest of told.digests) this.#answerDigest(out, digest);
@@ -168,14 +193,15 @@ export class Comparison {
 
   #answerDigest(out: Gathered, { log, slot, digest: theirs }: Digest): void {
     const here = this.#digestAt(log, slot);
-    // Only answers count, and this learner may have asked before the other one got there. So it asks again.
+    // Only responses are compared, and this learner may have asked before the other one reached the log's end. Now that
+    // the digests match, ask again.
     if (here !== undefined && slot === this.#openEnd(log) && bytesEqual(here, theirs) && !this.#moving.has(log))
       this.#rested.add(log);
     const digest = here === undefined ? this.#newest(log) : { log, slot, digest: here };
     if (digest !== undefined) out.digests.push(digest);
   }
 
-  /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
+  /** Records another learner's positions, and compares its digests with the local ones. Throws INVALID_ARGUMENT. */
   hear(learner: number, { digests, learned }: Comparisons): void {
     const { agreement } = this.#node;
     const hadDiverged = agreement.hasDiverged();
@@ -192,11 +218,12 @@ export class Comparison {
       this.#node.placement.onReport(learner, report);
       agreement.reached(learner, log, watermark);
       this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
-      // Only acceptors name logs that are not here.
+      // Ignore a log that this learner does not know: it learns of new logs only from acceptors.
       if (replica.progress(logName(log)) === undefined && followed.find(log)?.fault === undefined) continue;
       agreement.copied(learner, log, source);
       this.#node.onKnown(log, whole(watermark, 'learned.watermark'));
-      // Also without its module or without space, so that this learner knows what it lacks.
+      // Record the peer's durable position also if this learner lacks the log's module or disk space, so that it knows
+      // what it is missing.
       if (
         replica.hasMachine(log) ||
         replica.missingMachine(log) !== undefined ||
@@ -226,13 +253,16 @@ export class Comparison {
 
   #addLearned(out: Gathered, log: string): void {
     const { replica, followed } = this.#node;
-    // What is damaged counts as nothing until a copy has replaced it, also if digests of it were sent before.
+    // Report a damaged log as empty until a copy has replaced it, even if its digests were sent before.
     const progress = followed.find(log)?.isDamaged === true ? undefined : replica.progress(log);
     const { next = 0, held = 0, first = 0, source = 0 } = progress ?? {};
     out.learned.push({ log, watermark: next, held, first, source, placedBy: this.#node.placement.placedBy(log) });
   }
 
-  /** The digest at the end of a log needs its session table. While a large one is being loaded there is none, and a later tick compares it. */
+  /**
+   * Returns a log's digest at `slot`. The digest at a log's end needs the session table. If that takes more than one
+   * step to load, this returns undefined, and a later tick makes the comparison.
+   */
   #digestAt(log: string, slot: number): Uint8Array | undefined {
     const { replica, scheduler } = this.#node;
     if (replica.needsLoadForDigest(log, slot)) {
@@ -252,21 +282,27 @@ export class Comparison {
     return digest === undefined ? undefined : { log, slot, digest };
   }
 
-  /** The digest at the end of a log that has not moved: once another learner has the same, acceptors may trim all of it. */
+  /**
+   * Returns the digest at the end of an idle log, so that acceptors can trim all of it once another learner matches.
+   * Falls back to the last checkpoint.
+   */
   #atRest(log: string): Digest | undefined {
     const slot = this.#openEnd(log);
     const digest = slot === undefined ? undefined : this.#digestAt(log, slot);
     return slot === undefined || digest === undefined ? this.#newest(log) : { log, slot, digest };
   }
 
-  /** The end of a log, unless learners agree up to there. */
+  /** Returns the end of a log, or undefined if another learner has already confirmed the digest there. */
   #openEnd(log: string): number | undefined {
     const { replica, agreement } = this.#node;
     const end = replica.progress(log)?.next ?? 0;
     return agreement.agreed(log, end) < end ? end : undefined;
   }
 
-  /** The next logs that have come to rest. Those that changed since the last tick have done so by the next, unless they change again. */
+  /**
+   * Takes the next logs that have become idle and whose end is unconfirmed. Logs that changed since the last tick are
+   * queued for the next, unless they change again.
+   */
   #someRested(): Set<string> {
     const out = new Set<string>();
     for (const log of this.#rested) {
@@ -279,7 +315,10 @@ export class Comparison {
     return out;
   }
 
-  /** This learner's digests in the next divergences, round robin. Those that a majority has decided stay, and there may be thousands. */
+  /**
+   * Returns this learner's digests for the next divergences, round robin. There may be thousands, because those that a
+   * majority has decided stay on the list.
+   */
   #someDiverged(): Digest[] {
     const out: Digest[] = [];
     this.#divergences ??= this.#node.agreement.divergences()[Symbol.iterator]();

@@ -1,11 +1,17 @@
-/** Which versions of state machines all learners have, so that no command is proposed that one of them could not apply (R11). */
+/**
+ * Tracks the state machine versions of all learners, so that no command is proposed that one of them could not apply
+ * (R11).
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { STORE_MACHINE } from '../../../shared/kv/command.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
 
-/** What every learner knows that can run beside this one. These stay when a machine gets a new version, so that learners can be upgraded one by one. */
+/**
+ * The version of each machine that every compatible learner supports. Do not raise these when a machine gets a new
+ * version, or learners cannot be upgraded one by one.
+ */
 const OLDEST: ReadonlyMap<string, number> = new Map([
   ['counters', 2],
   ['retention', 8],
@@ -13,31 +19,34 @@ const OLDEST: ReadonlyMap<string, number> = new Map([
   [STORE_MACHINE, 10],
 ]);
 
-/** The version of a state machine at a learner that was never heard. */
+/** Returns the version of a state machine to assume for a learner that has never connected. */
 export function oldestVersion(machine: string): number {
   return OLDEST.get(machine) ?? 1;
 }
 
-/** What is kept of other learners through a restart. Version 0: the learner lacked the machine. */
+/** The persisted machine versions of other learners. Version 0 means that the learner lacked the machine. */
 export interface VersionRecords {
   readonly learners: ReadonlySet<number>;
   of(learner: number, machine: string): number;
   lacked(learner: number, machine: string): boolean;
   keep(learner: number, machine: string, version: number): void;
-  /** Records that all learners have this version, so that its commands may be in the log. The record never falls. */
+  /**
+   * Records that all learners have this version, so that its commands may be in the log. The recorded version never
+   * decreases.
+   */
   keepInUse(machine: string, version: number): void;
   forget(learners: readonly number[]): void;
 }
 
 interface Other {
   readonly id: number;
-  /** The versions of its state machines; empty until it is heard. */
+  /** The versions of the learner's state machines. Empty until it has connected. */
   readonly machines: ReadonlyMap<string, number>;
 }
 
 interface VersionsPorts {
   readonly node: Pick<LearnerNode, 'replica' | 'missing'>;
-  /** Those of this learner. */
+  /** This learner's state machines, by name. */
   readonly machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
   readonly kept: VersionRecords;
   /** `isComplete` is false while there may be learners that are not known here. */
@@ -53,7 +62,10 @@ export class Versions {
     this.#ports = ports;
   }
 
-  /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
+  /**
+   * Returns the newest command version of a state machine that all learners understand. For a learner that has not
+   * connected yet, the persisted version counts.
+   */
   versionOf(machine: string): number {
     const own = this.#ports.machines.get(machine)?.version ?? 1;
     const oldest = oldestVersion(machine);
@@ -63,7 +75,10 @@ export class Versions {
     return Math.min(own, ...this.#ports.others().map(at));
   }
 
-  /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
+  /**
+   * Persists the other learners' versions. A learner's record rises only to the version that all have, and falls only
+   * if that learner reports a lower one. Call this periodically.
+   */
   keep(): void {
     const { kept, directory } = this.#ports;
     const others = this.#ports.others();
@@ -80,9 +95,9 @@ export class Versions {
   }
 
   /**
-   * Throws UNAVAILABLE if a command for this state machine must wait for a learner that lacks it, and that would not be ready afterwards.
-   * A machine in use goes on, so that one learner without its module stops nothing; but not at a learner that lacks a module itself, or
-   * none might stay ready.
+   * Throws UNAVAILABLE if another learner lacks this state machine, because the machine's first command would make that
+   * learner unready. A machine that is already in use is exempt, so that one misconfigured learner does not block it.
+   * The exemption does not apply if this learner lacks a module itself, or no learner might stay ready.
    */
   requireEverywhere(machine: string): void {
     const lacks = ({ id, machines }: Other): boolean =>

@@ -1,6 +1,6 @@
 /**
- * Decides when a log is copied, and from which learner; `taking.ts` takes the copy. This is how a learner catches up beyond what the
- * acceptors hold, repairs damage, and yields to a majority with another state.
+ * Decides when a log is copied, and from which learner; `receive.ts` receives the copy. Copies let a learner catch up
+ * on slots that the acceptors have trimmed, repair damage, and adopt the majority's state after a digest mismatch.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
@@ -10,7 +10,7 @@ import type { CopyAttempts, FollowedLog } from '../followed-log.ts';
 import { takeBatches, takeRows } from './taking.ts';
 import type { Taker } from './taking.ts';
 
-/** How a log came: as chosen batches, or as rows. */
+/** The form in which a log was copied: `chosen` for batches of entries, `snapshot` for rows. */
 export type Outcome = 'chosen' | 'snapshot';
 
 export interface CopierPorts {
@@ -21,19 +21,22 @@ export interface CopierPorts {
   readonly onCopied: (outcome: Outcome | 'failed') => void;
 }
 
-/** A learner with an empty disk may lack 100,000 logs, and copies only this many at a time. */
+/** Maximum number of concurrent copies. A learner with an empty disk may lack 100,000 logs. */
 const RUNNING_MAX = 4;
 const FAILURES_MAX = 20;
-/** A learner answers with these codes if it has no more of the log, or only a damaged one. */
+/** The error codes with which a learner reports that it has no more of the log, or only a damaged copy. */
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
 
 export class Copier {
   readonly #node: Taker;
   readonly #ports: CopierPorts;
   readonly #running = new Set<FollowedLog>();
-  /** The logs that wait for their turn. There may be thousands. */
+  /** The logs that wait until fewer than `RUNNING_MAX` copies are running. There may be thousands. */
   readonly #queued = new Set<FollowedLog>();
-  /** The learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
+  /**
+   * The learners whose last copy timed out. Others are asked first, because a stalled copy occupies one of the few
+   * concurrent places for a long time.
+   */
   readonly #slow = new Set<number>();
   #turn = 0;
 
@@ -42,18 +45,25 @@ export class Copier {
     this.#ports = ports;
   }
 
-  /** Copies a log once it is its turn. Ask again while the log needs it: after failures, more and more of these calls are passed over. */
+  /**
+   * Starts or queues a copy of a log. Call this repeatedly while the log needs one: after failures, a growing number of
+   * calls is skipped as backoff.
+   */
   ask(log: FollowedLog): void {
     if (this.#node.isStopping || this.#running.has(log) || !this.#node.placement.follows(log.name)) return;
     const attempts = (log.attempts ??= this.#newAttempts());
-    // Every learner is asked at once. If none could help, each round comes later, because a copy that breaks off leaves work behind.
+    // Try each learner once without delay. After every full round of failures, skip one more call, because an aborted
+    // copy leaves rows to clean up.
     const rounds = Math.floor(attempts.failures / (this.#ports.learners().length || Infinity));
     if (attempts.passed++ < rounds) return;
     if (this.#running.size < RUNNING_MAX) this.#start(log, attempts);
     else this.#queued.add(log);
   }
 
-  /** A learner has connected. It may run on another data directory now, so it is asked at once for the logs that were asked for in vain. */
+  /**
+   * Call this when a learner connects. It may have a different data directory now, so the logs whose copies have failed
+   * are retried at once.
+   */
   askAgain(learner: number, missing: Iterable<FollowedLog>): void {
     for (const log of missing) {
       const { attempts } = log;
@@ -65,10 +75,11 @@ export class Copier {
     }
   }
 
-  /** Whether each of these learners has answered that it cannot give what is missing of a log. */
+  /** Whether each of these learners has responded that it cannot supply the missing part of a log. */
   isLost(name: string, learners: readonly number[]): boolean {
     const { from, whole } = this.#questionAbout(name);
-    // An answer to another question says nothing: a learner that once had no more may have gone on, or may have what is damaged here.
+    // Only a response to the current request counts. A learner that had nothing from an earlier slot on may have
+    // advanced since, or may have the rows that are now damaged here.
     return learners.every((learner) => {
       const asked = this.#node.followed.find(name)?.attempts?.lacking.get(learner);
       return asked?.from === from && asked.whole === whole;
@@ -91,7 +102,8 @@ export class Copier {
   #start(log: FollowedLog, attempts: CopyAttempts): void {
     this.#queued.delete(log);
     const learners = this.#ports.learners().filter((each) => log.majority?.includes(each) ?? true);
-    // After a failure or an empty answer all learners are asked, because those of a store's former group may be the only ones that have it.
+    // Prefer the responsive learners that own the log. After a failure, or if those have nothing, try all: only the
+    // learners of a store's former group may have it.
     const isLikely = (each: number): boolean =>
       each === attempts.giver || (this.#node.placement.isOwnedBy(each, log.name) && !this.isLost(log.name, [each]));
     const quick = attempts.failures > 0 ? [] : learners.filter((each) => isLikely(each) && !this.#slow.has(each));
@@ -127,14 +139,15 @@ export class Copier {
     const lacks = (): void => {
       if (copy.isUnconfirmed !== true) attempts.lacking.set(learner, question);
     };
-    /** Where that learner's sound copy of a log ends that is damaged here. */
+    /** If the local log is damaged, the slot at which the other learner's intact copy ends. */
     let soundBelow: number | undefined;
     try {
       const parts = new Parts(copy, this.#node.newHash());
       const header = await parts.header(log.name, question.from);
       const hasRows = header.layout > 0;
       if (question.whole && hasRows) soundBelow = header.to;
-      // The learner's own words decide, because what it gives is applied here only later.
+      // Use the header to decide whether the learner has more of the log, because what it sends is applied here only
+      // later.
       if (header.to > question.from || soundBelow !== undefined) attempts.lacking.delete(learner);
       else if (!hasRows) lacks();
       if (header.to < question.from)

@@ -1,6 +1,7 @@
 /**
- * What this learner can get from other learners only. A log is *missing* while it is damaged here, or lacks values that acceptors have
- * dropped, until a copy is on disk. A missing log is *lost* once it is certain that no learner can give it (R10).
+ * Tracks the logs that this learner can get only from other learners. A log is *missing* while it is damaged here, or
+ * lacks values that the acceptors have trimmed, until a copy is on disk. A missing log is *lost* once it is certain
+ * that no learner can supply it (R10).
  */
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
 import type { Learner } from '../../../shared/paxos/learner.ts';
@@ -21,18 +22,21 @@ export class MissingLogs {
   readonly #node: Node;
   readonly #others: () => readonly number[];
 
-  /** `others` gives all other learners, connected or not. */
+  /** `others` returns the ids of all other learners, connected or not. */
   constructor(node: Node, others: () => readonly number[]) {
     this.#node = node;
     this.#others = others;
   }
 
-  /** The Paxos learner may know of a gap before it has asked for a copy. */
+  /** Whether a log is missing. This includes a gap that the Paxos learner has seen but not yet asked to have copied. */
   has(log: string): boolean {
     return this.#node.followed.find(log)?.state === 'copying' || this.gapOf(log) !== undefined;
   }
 
-  /** Every check of readiness asks, and there may be 100,000 logs, so the work for each one must stay small. */
+  /**
+   * Returns all missing logs. Keep the work per log small: every readiness check calls this, and there may be 100,000
+   * logs.
+   */
   all(): string[] {
     const { machine, followed } = this.#node;
     const missing = new Set(followed.inState('copying').map(({ name }) => name));
@@ -41,7 +45,7 @@ export class MissingLogs {
     return [...missing];
   }
 
-  /** The first slot that is not learned here, if acceptors have dropped it. */
+  /** Returns the first slot that is not learned here if the acceptors have trimmed it, and otherwise undefined. */
   gapOf(log: string): number | undefined {
     const [status] = this.#node.machine.status([log]);
     return status !== undefined && status.next < status.floor ? status.next : undefined;
@@ -55,7 +59,7 @@ export class MissingLogs {
     return this.all().filter(this.#nowhere(others));
   }
 
-  /** Those that are not lost, and so are worth waiting for. */
+  /** Returns the missing logs that are not lost, so that a copy can still be expected. */
   toCopy(others = this.#others()): string[] {
     const isNowhere = this.#nowhere(others);
     return this.all().filter((log) => !isNowhere(log));
@@ -66,7 +70,10 @@ export class MissingLogs {
     return (log) => agreement.knowsAll && copier.isLost(log, others);
   }
 
-  /** For people: a learner that is not among these, and may hold what is missing here (R10). Undefined if there is none. */
+  /**
+   * Returns a message that names a disconnected learner, which may hold the missing values (R10). Undefined if all are
+   * connected.
+   */
   describeAbsent(connected: readonly number[]): string | undefined {
     const absent = this.#others().find((learner) => !connected.includes(learner));
     if (absent === undefined) return undefined;
@@ -76,7 +83,10 @@ export class MissingLogs {
     );
   }
 
-  /** Why this learner cannot copy state that others have: it was started without a module. Undefined if there is nothing like that. */
+  /**
+   * Returns a message if other learners have more of a state machine's log, which this learner cannot copy because it
+   * was started without the module.
+   */
   withoutModule(others = this.#others()): string | undefined {
     const { replica } = this.#node;
     const log = this.stoppedWithoutModule().find(
@@ -90,7 +100,10 @@ export class MissingLogs {
     return followed.stoppedNames(MACHINE_LOG_PREFIX).filter((log) => !replica.hasMachine(log));
   }
 
-  /** A learner that has not answered, or is not known yet, may hold all that acceptors have dropped. */
+  /**
+   * Returns the greatest durable position of a log at other learners. One that has not reported, or is not known yet,
+   * is assumed to hold everything that the acceptors have trimmed.
+   */
   #heldElsewhere(log: string, others: readonly number[]): number {
     const { machine, agreement } = this.#node;
     const floor = machine.floor(log);

@@ -1,4 +1,7 @@
-/** Gives copies of logs to other learners and to backups: as chosen batches, or as rows. `taking.ts` is the other side. */
+/**
+ * Sends copies of logs to other learners and to backups, as chosen batches or as rows. `receive.ts` is the receiving
+ * side.
+ */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
@@ -13,7 +16,7 @@ import { STALL_MS } from './taking.ts';
 import type { Taker } from './taking.ts';
 
 export interface CopyRequest extends CopyQuestion {
-  /** The newest layout of rows that the other side reads; 0 if it takes only batches. */
+  /** The newest row layout that the receiver understands, or 0 if it accepts only batches. */
   readonly layout: number;
 }
 
@@ -21,23 +24,26 @@ type Giver = Pick<Taker, 'replica' | 'followed' | 'scheduler' | 'copyLimits' | '
   readonly missing: { isLost(log: string): boolean };
 };
 
-/** The reader of a copy needs the entries of its log from `slot` on. */
+/**
+ * A claim that keeps a log's entries from `slot` on from being dropped, because the receiver of a copy still needs
+ * them.
+ */
 interface Need {
   readonly log: string;
   readonly slot: number;
-  /** Where the copy has ended, if it was one of batches. */
+  /** The slot at which the copy ended, if it consisted of batches. */
   end?: number;
 }
 
-/** Each copy that is being given may hold a snapshot of the disk, so their number is limited. */
+/** Maximum number of concurrent outgoing copies, each of which may hold a disk snapshot. */
 const SERVED_MAX = 8;
 
 export class CopySource {
   readonly #node: Giver;
   readonly #clock: Clock;
-  /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
+  /** The claims of recent copies of state machine logs, each with the time at which it expires. */
   readonly #needed = new Map<Need, number>();
-  /** The copies that are being given; for those of rows, with their snapshots. */
+  /** The outgoing copies in progress. A copy of rows maps to its snapshot. */
   readonly #open = new Map<CopyRequest, CopyOut | undefined>();
 
   constructor(node: Giver, clock: Clock) {
@@ -46,8 +52,9 @@ export class CopySource {
   }
 
   /**
-   * The first slot of each log that a learner which copies it still needs. If what is chosen during a copy were dropped, that learner
-   * would need all rows again, and never catch up under load. Space for this learner's own logs comes first.
+   * Returns, for each log, the first slot that the receiver of a copy still needs. If entries chosen during a copy were
+   * dropped, the receiver would need all rows again, and would never catch up under load. Returns nothing while the
+   * disk is nearly full.
    */
   needed(): Map<string, number> {
     const slots = new Map<string, number>();
@@ -58,7 +65,10 @@ export class CopySource {
     return slots;
   }
 
-  /** Call it before `parts`. The digest in a copy of rows needs the session table, which may take seconds to load. */
+  /**
+   * Call this before `parts`. It loads the session table in the background, because a copy of rows needs it for the
+   * digest and loading may take seconds.
+   */
   async prepare(request: CopyRequest): Promise<void> {
     const { replica, scheduler } = this.#node;
     const load = this.#areRowsBetter(request) ? replica.load(request.log) : undefined;
@@ -66,8 +76,8 @@ export class CopySource {
   }
 
   /**
-   * The parts of a copy, read as they are asked for. It throws NOT_FOUND, OUT_OF_RANGE or FAILED_PRECONDITION if this learner has no
-   * more of the log, and UNAVAILABLE or RESOURCE_EXHAUSTED if it has more and cannot give it now.
+   * Generates the parts of a copy, reading them on demand. Throws NOT_FOUND, OUT_OF_RANGE or FAILED_PRECONDITION if
+   * this learner has no more of the log, and UNAVAILABLE or RESOURCE_EXHAUSTED if it has more but cannot send it now.
    */
   *parts(given: CopyRequest): Generator<CopyPart, void, undefined> {
     const { replica, followed } = this.#node;
@@ -76,7 +86,8 @@ export class CopySource {
     const { next = 0 } = replica.progress(log) ?? {};
     const stopped = followed.stopOf(log);
     this.#requireGivable(given, next, stopped, areRows);
-    // A reader that goes on where its last batches ended has all of them. Otherwise a backup would always keep the last `STALL_MS` of entries.
+    // A request that starts where an earlier copy ended shows that the earlier one arrived, so release its claim.
+    // Otherwise a running backup would always pin the last `STALL_MS` of entries.
     const last = this.#needed.keys().find((each) => each.log === log && each.end === from);
     if (last !== undefined) this.#needed.delete(last);
     const need: Need = { log, slot: areRows ? next : from };
@@ -96,7 +107,10 @@ export class CopySource {
     }
   }
 
-  /** Throws RESOURCE_EXHAUSTED if the snapshot of a copy is filling the disk. Call it while a part waits for its reader. */
+  /**
+   * Throws RESOURCE_EXHAUSTED if a copy's snapshot is about to fill the disk. Call this while waiting for the receiver
+   * to read a part.
+   */
   requireSpace(request: CopyRequest): void {
     if (this.#open.get(request)?.isTooCostly() !== true) return;
     throw new SynodError(
@@ -114,13 +128,16 @@ export class CopySource {
     if (stopped !== undefined) {
       const refuse = (code: SynodError['code']): SynodError =>
         new SynodError(code, stoppedError(stopped).message).because('log-stopped');
-      // The learner that asks has not heard of the end yet, and lacks nothing.
+      // The requester has not yet learned that the log was ended. Respond UNAVAILABLE, so that it does not count the
+      // log as lost.
       if (stopped.isEnded === true) throw refuse('UNAVAILABLE');
       if (whole && stopped.isDamaged === true) throw refuse('FAILED_PRECONDITION');
-      // A state that others do not share must not spread (R11). But a divergence may end, so the log must not be taken for lost.
+      // R11: do not spread a state that other learners dispute. If this learner has more slots, respond UNAVAILABLE:
+      // the dispute may end, so the requester must not count the log as lost.
       if (from >= stopped.slot && !areRows) throw refuse(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION');
     } else if (whole && next < from && !log.startsWith(MACHINE_LOG_PREFIX) && this.#node.missing.isLost(log))
-      // Otherwise the asker would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
+      // This learner can never catch up, so do not let the requester wait for it. State machines are exempt, because
+      // even old rows are worth waiting for.
       throw new SynodError(
         'OUT_OF_RANGE',
         `log "${log}" ends before slot ${next} here, and no learner has what follows`,
@@ -132,16 +149,21 @@ export class CopySource {
       );
   }
 
-  /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
+  /**
+   * Whether to send rows instead of batches. Rows need disk space beside the log that they replace, so a requester with
+   * an intact part of the log gets them only if the entries are gone.
+   */
   #areRowsBetter({ log: name, from, layout, whole }: CopyRequest): boolean {
     const { replica, followed, copyLimits } = this.#node;
     const { first = 0, next = 0 } = replica.progress(name) ?? {};
     const log = followed.find(name);
     if (layout < COPY_LAYOUT || next === 0 || log?.differing !== undefined) return false;
-    // A log that has stopped at its end has sound rows, which may be all that is left of its commands.
+    // A log that stopped at its end without damage can still send its rows, which may be all that is left of its
+    // commands.
     if (log?.fault !== undefined && (log.isDamaged || log.fault.slot < next)) return false;
     if (whole || from < first) return true;
-    // The commands of a state machine need not lead to its rows any more: a restore may have changed those.
+    // A requester with nothing gets rows for a long log, and for any state machine: a restore may have changed its
+    // rows, so replaying its commands need not reproduce them.
     return (
       from === 0 && (name.startsWith(MACHINE_LOG_PREFIX) || replica.hasMachine(name) || next > copyLimits.nearSlots)
     );
@@ -170,7 +192,8 @@ export class CopySource {
     const sum = newHash();
     yield { $case: 'header', value: { log, from, to, layout: 0, digest: new Uint8Array(0) } };
     for (let at = from; at < to;) {
-      // Rows can take the place of dropped entries, now or when a divergence has ended, so the log is not lost.
+      // Respond UNAVAILABLE, so that the requester does not count the log as lost. This learner can send rows instead,
+      // now or once a divergence has ended.
       if (at < (replica.progress(log)?.first ?? 0) && followed.find(log)?.isDamaged !== true)
         throw new SynodError('UNAVAILABLE', `slot ${at} of log "${log}" is gone here; ask again for its rows`);
       const batches = replica.readBatches(log, at, to, copyLimits.partBytes);

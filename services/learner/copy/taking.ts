@@ -1,6 +1,7 @@
 /**
- * Takes the copy of a log. If the giver still has the missing entries, they come as chosen batches, which the Paxos learner takes as if
- * it had seen their votes. Otherwise the whole log comes as rows, and replaces the one here once its digest is checked.
+ * Receives a copy of a log. If the sender still has the missing entries, they arrive as chosen batches, which the Paxos
+ * learner treats as if it had counted their votes. Otherwise the whole log arrives as rows, and replaces the local one
+ * once its digest is verified.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
@@ -21,9 +22,15 @@ import type { Placement } from '../placement.ts';
 import type { Waiting } from '../waiting.ts';
 
 export interface CopyLimits {
-  /** A log with a state machine keeps this many of its latest entries. A learner that has nothing of a longer log gets rows. */
+  /**
+   * How many of its latest entries a state machine's log keeps. A learner that has nothing of a longer log is sent
+   * rows.
+   */
   readonly nearSlots: number;
-  /** Chosen batches go to the Paxos learner up to this far above the applied slots. Its window must be larger. */
+  /**
+   * How far above the applied slots received batches may be passed to the Paxos learner. That learner's window must be
+   * larger.
+   */
   readonly aheadSlots: number;
   /** Bytes of values or rows in one part. */
   readonly partBytes: number;
@@ -31,10 +38,10 @@ export interface CopyLimits {
 
 export const COPY_LIMITS: CopyLimits = { nearSlots: 10_000, aheadSlots: 10_000, partBytes: 1024 * 1024 };
 
-/** How long a copy may stand still. */
+/** How long a copy may make no progress, in milliseconds. */
 export const STALL_MS = 30_000;
 
-/** The learner that takes copies. */
+/** The parts of the learner node that receiving a copy uses. */
 export interface Taker {
   readonly replica: Replica;
   readonly machine: Learner;
@@ -46,20 +53,24 @@ export interface Taker {
   readonly copyLimits: CopyLimits;
   readonly newHash: () => Hash;
   readonly isStopping: boolean;
-  /** Puts a complete copy from this learner in the place of the log. Resolves when it is durable. */
+  /** Replaces the log with a completed copy that came from `learner`. Resolves when that is durable. */
   adopt(log: FollowedLog, copy: CopyIn, learner: number): Promise<void>;
 }
 
-/** A copy of this many parts is taken on any disk, because it may hold the command that frees space. */
+/**
+ * A copy of at most this many parts is accepted even on a nearly full disk, because it may contain the command that
+ * frees space.
+ */
 const SMALL_PARTS = 4;
-/** A copy waits for a save when this much is unsaved. */
+/** Receiving pauses for a save once this many bytes are unsaved. */
 const UNSAVED_BYTES = 4 * 1024 * 1024;
 
 export async function takeBatches(node: Taker, log: FollowedLog, parts: Parts): Promise<void> {
   const { replica, machine, applier, waiting, copyLimits } = node;
   for (let part = await parts.batch(); part !== undefined; part = await parts.batch()) {
     const { first, batch, ballot } = readChosen(part);
-    // The Paxos learner ignores what lies beyond its window. Without space, the disk must show each batch before the next is judged.
+    // Wait until this batch is within the Paxos learner's window, or it would be ignored. If space is short, wait until
+    // all earlier batches are applied, so that the space check below includes them.
     const needed = log.lacksSpace ? first : first - copyLimits.aheadSlots;
     if (needed > (replica.progress(log.name)?.next ?? 0) && !(await waiting.until(log.name, needed, STALL_MS, false)))
       throw new SynodError('ABORTED', `slots below ${needed} were not applied within ${STALL_MS} ms`);
@@ -74,7 +85,7 @@ export async function takeBatches(node: Taker, log: FollowedLog, parts: Parts): 
   }
 }
 
-/** The log here stays as it is until the copy is complete. */
+/** Receives a whole log as rows. The local log is unchanged until the copy is complete. */
 export async function takeRows(
   node: Taker,
   log: FollowedLog,
@@ -92,7 +103,7 @@ export async function takeRows(
     for (let rows = await parts.rows(), taken = 1; rows !== undefined; rows = await parts.rows(), taken++) {
       if (replica.isEnded(log.name)) throw endedError(log.name);
       node.placement.requireFollowed(log.name);
-      // An abandoned copy may be what fills the disk.
+      // Before giving up for lack of space, delete obsolete rows: an abandoned copy may be what fills the disk.
       while (!hasSpace(replica, isBesideOwn) && replica.sweep(SWEPT_ROWS)) await replica.save();
       if (taken > SMALL_PARTS && !hasSpace(replica, isBesideOwn)) throw noSpaceError(log.name, isBesideOwn);
       copy.add(rows);
@@ -111,8 +122,9 @@ export async function takeRows(
 }
 
 /**
- * A learner with a new disk may use half of its reserve, because the disks of the others may be nearly full with the same log. A copy
- * beside the old log may not: stores would refuse writes at all learners.
+ * Whether the disk has room for more of a copy. A learner that has nothing of the log may use half of the reserve,
+ * because the same log may nearly fill the other learners' disks. A copy beside an old log must stay clear of the
+ * reserve, or stores would refuse writes at all learners.
  */
 function hasSpace(replica: Replica, isBesideOwn: boolean): boolean {
   const { left, reserve } = replica.space;

@@ -1,4 +1,4 @@
-/** The streams to all acceptors. Their messages go to the node, which decides what counts. */
+/** The gRPC streams to all acceptors. Their frames go to the node's `Acceptors`, which decides whose votes count. */
 import { PROBE } from '../../../shared/paxos/messages.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
@@ -16,13 +16,13 @@ export interface AcceptorStreamsPorts {
   readonly learnerDisk: string;
   readonly zone: string | undefined;
   readonly group: string | undefined;
-  /** The node's part, which is created after this one. */
+  /** Returns the node's `Acceptors`. This is a function because the node is constructed after these streams. */
   readonly acceptors: () => Acceptors;
-  /** Counts the slots of votes that came from an acceptor. */
+  /** Called with an acceptor's id and the number of slots in its votes, for metrics. */
   readonly onVotes: (acceptor: number, slots: number) => void;
-  /** Whether the learner would go on in a configuration that an acceptor names (R17). */
+  /** Whether a configuration that an acceptor has sent is newer than this learner's (R17). */
   readonly isNewer: (told: Configuration) => boolean;
-  /** It is to go on in this one now. */
+  /** Called when the learner must switch to a newer configuration. */
   readonly onConfiguration: (newest: Configuration) => void;
 }
 
@@ -32,18 +32,23 @@ export interface AcceptorStream {
 }
 
 const QUEUE_BYTES = 32 * 1024 * 1024;
-/** When one acceptor has closed a configuration, the others have this long to send their last votes. Milliseconds. */
+/**
+ * After one acceptor has closed a configuration, how long the others have to send their last votes, in milliseconds.
+ */
 const LAST_VOTES_MS = 100;
 
 export class AcceptorStreams {
   readonly #host: MemberPorts;
   readonly #ports: AcceptorStreamsPorts;
-  /** By position in the configuration. */
+  /** One stream for each acceptor, by its position in the configuration. */
   links: readonly AcceptorStream[];
-  /** The acceptors that have closed the configuration, as a set of positions, and the end of the wait for the others. */
+  /**
+   * During a reconfiguration: a bit set of the acceptors that have closed the old configuration, and a function that
+   * cancels the wait for the others.
+   */
   #closing: { acceptors: number; readonly cancel: () => void } | undefined;
 
-  /** `header`: names the configuration. */
+  /** `header` identifies this learner and its configuration to the acceptors. */
   constructor(addresses: ReadonlyMap<number, string>, header: Header, host: MemberPorts, ports: AcceptorStreamsPorts) {
     this.#host = host;
     this.#ports = ports;
@@ -54,7 +59,7 @@ export class AcceptorStreams {
     for (const { stream } of this.links) stream.start();
   }
 
-  /** Ends all streams, and begins those to the acceptors of a later configuration. */
+  /** Closes all streams, and opens new ones to the acceptors of a newer configuration. */
   reconnect(addresses: ReadonlyMap<number, string>, header: Header): void {
     this.close();
     this.links = [...addresses].map(([id, address], position) => this.#link(id, address, position, header));
@@ -74,12 +79,15 @@ export class AcceptorStreams {
     return this.links[acceptor]?.stream.send(message) ?? false;
   }
 
-  /** Why an acceptor cannot be reached; undefined if it can. */
+  /** Returns why an acceptor cannot be reached, or undefined if it can. */
   trouble(acceptor: number): string | undefined {
     return this.links[acceptor]?.member.trouble;
   }
 
-  /** Without the last votes of the other acceptors, slots that are chosen would have to be voted for again. */
+  /**
+   * Handles an acceptor's notice of a newer configuration. The switch waits briefly for the other acceptors, because
+   * without their last votes, slots that are already chosen would have to be voted on again.
+   */
   #onClosed(position: number, newest: Configuration): void {
     const { acceptors, isNewer, onConfiguration } = this.#ports;
     if (!isNewer(newest)) return;
@@ -115,7 +123,7 @@ export class AcceptorStreams {
       },
       onFrame: (frame) => {
         acceptors().heard(position, frame);
-        // R5: votes of an acceptor that contradicts itself do not count.
+        // R5: do not count the votes of an acceptor that failed the disk checks.
         if (acceptors().all[position]?.state !== 'heard') return;
         for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);
       },

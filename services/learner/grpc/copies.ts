@@ -14,10 +14,13 @@ import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/s
 import { drained } from '../serve/calls.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
 
-/** The giver may have to load a large session table before its first part. Milliseconds. */
+/**
+ * How long to wait for each part of a copy, in milliseconds. The sender may have to load a large session table before
+ * the first.
+ */
 const PATIENCE_MS = STALL_MS + 10_000;
 
-/** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still. */
+/** Requests a copy of a log from another learner. The copy fails with DEADLINE_EXCEEDED if it stalls. */
 export function openCopy(connection: Channel, header: Header, question: CopyQuestion): Copy {
   const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
   const abort = new AbortController();
@@ -25,7 +28,10 @@ export function openCopy(connection: Channel, header: Header, question: CopyQues
   return { from: connection.address, parts: partsOf(inTime(stream, connection.address)), close: () => abort.abort() };
 }
 
-/** Only the time that the reader waits counts. Whoever reads must end the stream after an error. */
+/**
+ * Wraps a stream so that it throws if a message takes longer than `PART_TIMEOUT_MS`. Time spent by the consumer does
+ * not count. After an error, the caller must close the stream.
+ */
 export async function* inTime<T>(stream: AsyncIterable<T>, from: string, clock: Clock = realClock): AsyncGenerator<T> {
   const messages = stream[Symbol.asyncIterator]();
   for (;;) {
@@ -45,18 +51,24 @@ async function* partsOf(stream: AsyncIterable<CatchUpResponse>): AsyncGenerator<
       yield part;
     }
   } catch (error) {
-    // The code of that refusal would mean that the other learner lacks the log.
+    // Report a learner of another cluster as UNAVAILABLE. The original code would be taken to mean that the intended
+    // learner lacks the log.
     const isOfOthers = error instanceof SynodError && error.reason === 'other-cluster';
     throw isOfOthers ? new SynodError('UNAVAILABLE', error.message) : error;
   }
 }
 
-/** A learner that takes nothing of a copy for this long is given up. It asks again if it still needs the log. Milliseconds. */
+/**
+ * A copy is aborted if its receiver reads nothing for this many milliseconds. The receiver asks again if it still needs
+ * the log.
+ */
 const UNREAD_MS = 60_000;
-/** Meanwhile, the space that the copy costs is looked at so often. Milliseconds. */
+/**
+ * While waiting for the receiver, check this often (in milliseconds) that the copy's snapshot is not filling the disk.
+ */
 const LOOK_MS = 1_000;
 
-/** Answers another learner, as fast as it reads. */
+/** Streams a copy to another learner, as fast as it reads. */
 export async function serveCopy(
   { copies }: Pick<LearnerNode, 'copies'>,
   request: CatchUpRequest,

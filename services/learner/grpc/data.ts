@@ -1,4 +1,4 @@
-/** The data folder of a learner, locked by this process, with the replica in it. While its disk is full, nothing is saved. */
+/** A learner's data directory, locked by this process, and the replica in it. Saves wait while the disk is full. */
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -23,13 +23,13 @@ import type { LearnerConfig } from '../config.ts';
 import { KeptVersions } from './versions.ts';
 
 export interface DataPorts extends Pick<RolePorts, 'log' | 'onFatal'> {
-  /** Used instead of the replica in the folder. For tests. */
+  /** For tests: a replica to use instead of the one in the data directory. */
   readonly replica?: Replica;
-  /** Rows in memory, for the replica. With them, no folder is used at all. */
+  /** An in-memory disk for the replica. If it is given, no data directory is used. */
   readonly rows?: RowDisk;
 }
 
-/** Why nothing is saved; undefined while the disk has space. */
+/** Why saves are blocked, or undefined while the disk has space. */
 interface Full {
   why: string | undefined;
 }
@@ -64,8 +64,8 @@ export class Data {
   }
 
   /**
-   * Opens the folder. If a replica is given, it is used instead of that in the folder. Rejects with the errors of the folder, its lock and its
-   * replica.
+   * Creates or opens the data directory, locks it, and opens the replica, unless `ports` supplies one. Rejects if any
+   * of these steps fails.
    */
   static async open({ cluster, id, data }: LearnerConfig, machineOf: MachineOf, ports: DataPorts): Promise<Data> {
     const { log, onFatal, replica: given, rows } = ports;
@@ -100,7 +100,7 @@ export class Data {
       if (file !== undefined) unwatch = watchFile(file, onGone);
     };
     try {
-      // This comes first, because opening the replica writes to it.
+      // Check the versions first: opening the replica writes to it, which a build that is too old must not do.
       const versions = new KeptVersions(data, log);
       versions.requireKnownCommands();
       const onUnnamed = (number: number): void => {
@@ -130,7 +130,10 @@ export class Data {
     }
   }
 
-  /** Call it now and then. It warns when the disk has become nearly full: large logs wait from then on, so it may never be full. */
+  /**
+   * Logs a warning when the disk becomes nearly full. It may never become completely full, because large logs are
+   * paused from then on. Call this periodically.
+   */
   lookAtSpace(): void {
     if (!this.replica.isNearlyFull || this.#file === undefined) return this.#shortage.end();
     this.#shortage.begin({
@@ -140,17 +143,20 @@ export class Data {
     });
   }
 
-  /** Why nothing is saved now, for people; undefined while the disk has space. */
+  /** A message that explains why saves are blocked, or undefined while the disk has space. */
   get full(): string | undefined {
     return this.#full.why;
   }
 
-  /** Why chosen slots are not applied yet, for people. */
+  /** The explanation for a client whose chosen slots were not applied in time. */
   get lateBecause(): string {
     return this.full ?? 'they are being applied';
   }
 
-  /** Bytes of the replica's file; 0 if the system cannot tell, so that the rest of a status still comes. */
+  /**
+   * The size of the replica's file in bytes. It is 0 if `stat` fails, so that the rest of a status can still be
+   * reported.
+   */
   get bytes(): number {
     try {
       return this.#file === undefined ? 0 : statSync(this.#file).size;
@@ -160,7 +166,8 @@ export class Data {
   }
 
   async close(): Promise<void> {
-    // Values that wait for space are learned again by the next start.
+    // On a full disk, skip closing the replica, whose final save would block. The next start learns the unsaved values
+    // again.
     if (this.full === undefined) await this.replica.close();
     await this.versions.close();
     await this.disputed.close();
@@ -168,5 +175,5 @@ export class Data {
   }
 }
 
-/** The heap of the smallest deployment. Commands of state machines should not be stopped below it. */
+/** The lower bound on a state machine command's memory limit. It equals the heap of the smallest deployment. */
 const COMMAND_BYTES_MIN = 320 * 1024 * 1024;

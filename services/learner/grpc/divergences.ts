@@ -1,4 +1,7 @@
-/** Keeps divergences in the learner's folder. Otherwise a restart would serve a state that was outvoted, and give it to empty learners (R11). */
+/**
+ * R11: persists digest mismatches in the data directory. Otherwise a restarted learner would serve a state that was
+ * outvoted, and copy it to empty learners.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { toHex } from '../../../shared/machine/bytes.ts';
 import type { Divergence } from '../compare/agreement.ts';
@@ -7,7 +10,10 @@ import type { ListedDirectory } from '../../../shared/host/discovery/listed-dire
 import type { Disputed } from '../../../shared/process/disputed.ts';
 import type { KeptList } from '../../../shared/process/kept-list.ts';
 
-/** Call it before the learner serves anybody. The digests of learners that have left the cluster no longer count. */
+/**
+ * Restores the persisted mismatches, without the digests of learners that have left the cluster. Call this before
+ * serving any request.
+ */
 export function restoreDivergences(
   { comparison, replica }: LearnerNode,
   kept: KeptList<Disputed>,
@@ -15,7 +21,7 @@ export function restoreDivergences(
 ): void {
   const divergences = new Map<string, Divergence>();
   for (const [log, slot, digests] of kept.rows) {
-    // A log that is no longer here has no state that could differ.
+    // Skip a log that is not stopped, or that is no longer in the replica and so has no state to dispute.
     if (digests === undefined || replica.progress(log) === undefined) continue;
     const said = digests.theirs.filter(([learner]) => !learners.isComplete || learners.ids.includes(learner));
     if (said.every(([, digest]) => digest === digests.mine)) continue;
@@ -25,7 +31,10 @@ export function restoreDivergences(
   comparison.restore(divergences);
 }
 
-/** A log stays on the list until it is agreed up to the slot at which it diverged, or ended. It has digests while it is stopped. */
+/**
+ * Persists the current mismatches. A log stays listed until another learner confirms it up to the slot where it
+ * diverged, or until it ends. Its digests are stored only while it is stopped.
+ */
 export function keepDivergences(
   { agreement, followed, ended, placement }: LearnerNode,
   kept: KeptList<Disputed>,
@@ -34,7 +43,8 @@ export function keepDivergences(
   for (const [log, slot] of kept.rows)
     if (agreement.agreed(log, slot) < slot && !ended.has(log) && placement.follows(log)) open.set(log, [log, slot]);
   for (const { log, slot, mine, theirs } of agreement.divergences()) {
-    // A start would not know that a copy only repeats its source, so that digest is asked for again.
+    // Omit the differing digest of an unconfirmed copy. After a restart it would count as independent of its source, so
+    // it is requested again instead.
     const said = [...theirs]
       .filter(([id, digest]) => !agreement.isCopy(id, log) || isDeepStrictEqual(digest, mine))
       .map(([id, digest]) => [id, toHex(digest)] as const);

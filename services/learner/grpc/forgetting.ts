@@ -5,10 +5,10 @@ import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/accept
 import type { Header } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { ForgetLearnerRequest, ForgetLearnerResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 
-/** An acceptor first waits up to a second for the others. Milliseconds. */
+/** Timeout for each acceptor, in milliseconds. An acceptor waits up to a second for the others before it responds. */
 const TIMEOUT_MS = 4_000;
 
-/** Asks one acceptor after the other, until one is able to answer. Those that are connected come first. */
+/** Tries the acceptors one by one, connected ones first, until one responds. */
 export async function forgetLearner(
   request: ForgetLearnerRequest,
   acceptors: readonly Pick<Member, 'id' | 'connection'>[],

@@ -24,16 +24,18 @@ export interface PeerLink {
   readonly member: Member;
   readonly stream: MemberStream<Comparisons, CompareRequest, CompareResponse, CompareResponse>;
   disk: string | undefined;
-  /** As it says on the streams that it opened here. */
+  /**
+   * The disk id that the learner sent on the streams that it opened to this one. `disk` is the one from its responses.
+   */
   saidDisk: string | undefined;
-  /** The versions of its state machines, once it was heard. */
+  /** The versions of the learner's state machines. Empty until it has connected. */
   machines: ReadonlyMap<string, number>;
-  /** How many streams it has open here. */
+  /** The number of streams that the learner has open to this one. */
   inbound: number;
 }
 
 const QUEUE_BYTES = 4 * 1024 * 1024;
-/** A learner whose last message is this recent is alive. Milliseconds. */
+/** A learner counts as running if its last message is at most this many milliseconds old. */
 const HEARD_MS = 2_000;
 
 export class Peers {
@@ -46,7 +48,7 @@ export class Peers {
   readonly #machines: ReadonlyMap<string, Pick<StateMachine, 'version'>>;
   #isClosed = false;
 
-  /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
+  /** `directory` lists all learners, and may include this one. `machines` are this learner's state machines. */
   constructor(
     directory: ListedDirectory,
     host: MemberPorts,
@@ -70,7 +72,7 @@ export class Peers {
     for (const { stream } of this.links) stream.start();
   }
 
-  /** Where the others look for this learner. */
+  /** The address under which this learner is listed for the others. */
   get ownAddress(): string | undefined {
     return this.#directory.members.get(this.#host.header.id);
   }
@@ -108,9 +110,11 @@ export class Peers {
       return;
     }
     const link = this.#link(id, address);
-    // It may not run yet at its new address, and is no older than it was.
+    // Keep the known versions: the learner may not be running at its new address yet, and its software is no older than
+    // before.
     link.machines = before?.machines ?? link.machines;
-    // A learner that is replaced often moves as well, and only its old disk shows that it was.
+    // Keep the old disk id. A replaced learner often has a new address too, and only a changed disk id reveals the
+    // replacement.
     link.disk = before?.disk;
     this.links.push(link);
     this.links.sort((a, b) => a.id - b.id);
@@ -128,7 +132,10 @@ export class Peers {
     return this.#directory.ids.filter((id) => id !== this.#host.header.id);
   }
 
-  /** The other known learners, which should find this start; undefined while DNS has not been asked. */
+  /**
+   * Returns the other known learners, for the check that they can reach this process. Undefined until DNS has been
+   * queried.
+   */
   others(): Asked[] | undefined {
     return this.#directory.isAsked ? this.links.map(({ member }) => member.asked()) : undefined;
   }
@@ -158,7 +165,7 @@ export class Peers {
     this.links.find(({ id }) => id === learner)?.stream.send(comparisons);
   }
 
-  /** The answering side of another learner's stream. */
+  /** Serves a comparison stream that another learner has opened. */
   serve(stream: Stream<CompareResponse>): Listener<CompareRequest> {
     let from: PeerLink | undefined;
     return {
@@ -170,7 +177,7 @@ export class Peers {
           stream.send({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] });
         }
         from.member.heard();
-        // The other learner asks again for what gets no answer.
+        // Drop the request if too many responses are unsent. The other learner repeats what gets no response.
         if (stream.unsentBytes >= QUEUE_BYTES) return;
         const answer = this.#node.comparison.answer(request);
         stream.send({ welcome: undefined, disk: NOTHING, machines: [], ...join([answer]) });
@@ -190,9 +197,10 @@ export class Peers {
           : `learner ${hello.id} is not known here yet: it is not on the list of members, or DNS has not named it`,
       );
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
-    // R11: two learners with the same number would be counted as one. A learner that was partitioned does not count as running.
+    // R11: refuse a second process with the same id, because two learners would be counted as one. The first counts as
+    // running only if it has sent a message recently.
     const isHeard = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
-    // Of two that run, the one at the listed address is meant, whichever came first.
+    // If two are running, always accept the one at the listed address (`link.disk`), whichever connected first.
     if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
       throw new SynodError(
         'FAILED_PRECONDITION',
@@ -212,7 +220,7 @@ export class Peers {
   #onIntroduction(link: PeerLink, said: Pick<CompareRequest, 'disk' | 'machines'>): void {
     const disk = hexOf(said.disk, ID_BYTES, 'disk');
     link.machines = new Map(said.machines.map(({ name, version }) => [name, version]));
-    // On another disk the learner's state is another one: a divergence with the old state is over (R11).
+    // R11: a new disk means a new state, so any digest mismatch with the learner's old state is over.
     const before = link.disk;
     link.disk = disk;
     if (before !== undefined && before !== disk) this.#node.comparison.forget(link.id);

@@ -1,6 +1,6 @@
 /**
- * The links to the proposers. They carry the streams of commands, and requests to fill gaps: slots that have votes but no quorum. This also
- * notices if no proposer can be called, or all refuse this learner.
+ * The connections to the proposers. They carry streams of commands, and requests to fill gaps (slots that have votes
+ * but no quorum). They also detect when no proposer is reachable, or all refuse this learner.
  */
 import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
@@ -20,18 +20,30 @@ import type { ProposalStream, Proposers, StreamEvent, StreamHello } from '../rep
 import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
 
 const TIMEOUT_MS = 1_000;
-/** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
+/** R14: maximum number of gap requests in flight. The Paxos learner repeats those that are dropped. */
 const RUNNING_MAX = 64;
-/** So many looks in a row without a proposer mean that the learner is partitioned. Looks are counted, not seconds, so a pause of this process does not count. */
+/**
+ * The learner counts as partitioned after this many consecutive checks without a proposer. Counting checks instead of
+ * seconds keeps a pause of this process from looking like a partition.
+ */
 const MISSES_MAX = 10;
-/** Something else may take a connection, so proposers are asked for their status: at every so many looks, and with ample time for a busy one. */
+/**
+ * An open connection does not prove that a proposer is behind it. So every `ASK_EVERY` checks each proposer is asked
+ * for its status, with `ANSWER_MS` for a busy one to respond.
+ */
 const ASK_EVERY = 10;
 const ANSWER_MS = 10_000;
-/** How a call ends that reached no proposer. One that refuses this learner tells each command why. */
+/**
+ * Error codes that mean that a call reached no proposer. A refusal is not among them: commands are still sent, and fail
+ * with its reason.
+ */
 const NOT_REACHED = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'UNIMPLEMENTED']);
-/** How a proposer refuses a learner with other settings or credentials. */
+/** The error codes with which a proposer refuses a learner that has different settings or credentials. */
 const REFUSED = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED']);
-/** Refusals in a row before a warning. One may come from a proposer that has not heard of a new configuration yet. */
+/**
+ * Consecutive refusals before a warning is logged. A single one may come from a proposer that has not learned of a new
+ * configuration yet.
+ */
 const REFUSALS_MIN = 2;
 
 export class ProposerLinks implements Proposers {
@@ -39,9 +51,9 @@ export class ProposerLinks implements Proposers {
   readonly #ports: MemberPorts;
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
-  /** Those whose connection does not count, until they answer again. */
+  /** The proposers that failed a status request. They count as disconnected until they respond again. */
   readonly #unreachable = new WeakSet<Member>();
-  /** Those that refused their last questions: how many in a row, and why. */
+  /** For each proposer that refused its last status requests: how many in a row, and the latest reason. */
   readonly #refusals = new WeakMap<Member, { readonly count: number; readonly why: string }>();
   #isRefused = false;
   #at = 0;
@@ -59,7 +71,7 @@ export class ProposerLinks implements Proposers {
       onMember: (id, address) => {
         this.#onMember(id, address);
       },
-      // Proposers are asked round robin, so none of them is needed in particular.
+      // Report no proposer as needed at its current address, because any of them can serve this learner.
       answers: () => false,
     });
   }
@@ -69,12 +81,14 @@ export class ProposerLinks implements Proposers {
     for (const proposer of this.#proposers) proposer.close();
   }
 
-  /** The known proposers, which should find this start; undefined while DNS has not been asked. */
+  /**
+   * Returns the known proposers, for the check that they can reach this process. Undefined until DNS has been queried.
+   */
   others(): Asked[] | undefined {
     return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
   }
 
-  /** For `Status.proposers`. */
+  /** Returns the state of each connection, for `Status.proposers`. */
   links(): Link[] {
     const connected = this.#connected;
     return this.#proposers.map((proposer) => ({
@@ -117,20 +131,27 @@ export class ProposerLinks implements Proposers {
     };
   }
 
-  /** No proposer can be called, so commands fail. A learner stays ready then: reads go on, and proposers need learners to begin. */
+  /**
+   * True if no proposer is reachable, so that commands fail. The learner stays ready: it can still serve reads, and
+   * proposers need learners in order to start.
+   */
   get isPartitioned(): boolean {
     return this.#misses >= MISSES_MAX && !this.#isConnected;
   }
 
-  /** To be called once a second. Keeps a connection to some proposer, and warns if there is none: clients of etcd hear only of a timeout. */
+  /**
+   * Maintains the connections to the proposers, and logs a warning if there is none, because etcd clients would see
+   * only timeouts. Call this once a second.
+   */
   look(): void {
     const { log } = this.#ports;
     const isDue = ++this.#looks % ASK_EVERY === 0;
     if (isDue || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
-    // An attempt at a proposer's old address may hang for minutes, and its new start waits for this learner.
+    // Restart stuck connection attempts. One to a proposer's old address may hang for minutes, while the restarted
+    // proposer waits for this learner.
     if (isDue) for (const { connection } of this.#proposers) connection.renewIfStuck();
-    // The next look sees what came of it.
+    // Start connecting without waiting. The next call sees the result.
     for (const { connection } of this.#proposers) connection.connect();
     if (this.#isConnected) {
       if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
@@ -153,7 +174,10 @@ export class ProposerLinks implements Proposers {
     return this.#proposers.filter((proposer) => proposer.connection.isUp && !this.#unreachable.has(proposer));
   }
 
-  /** Only the log is told. Commands are still sent, because their errors name the reason. */
+  /**
+   * Logs when all connected proposers start or stop refusing this learner. Commands are still sent, so that their
+   * errors give the reason.
+   */
   #tellRefusals(): void {
     const { log } = this.#ports;
     const refusals = this.#connected.map((proposer) => ({
@@ -171,7 +195,7 @@ export class ProposerLinks implements Proposers {
       );
   }
 
-  /** Never rejects. */
+  /** Asks a proposer for its status, and records whether it responded, refused or was unreachable. Never rejects. */
   async #check(proposer: Member): Promise<void> {
     const { clock } = this.#ports;
     const askedAt = clock.now();
@@ -182,7 +206,7 @@ export class ProposerLinks implements Proposers {
       if (error instanceof SynodError && REFUSED.has(error.code))
         this.#refusals.set(proposer, { count: (this.#refusals.get(proposer)?.count ?? 0) + 1, why: error.message });
       if (error instanceof SynodError && NOT_REACHED.has(error.code)) {
-        // A later question may have been answered meanwhile.
+        // Ignore this failure if the proposer has responded to a later request meanwhile.
         if ((proposer.heardMsAgo ?? Infinity) < clock.now() - askedAt) return;
         this.#unreachable.add(proposer);
         proposer.lookAgain(error);
@@ -199,11 +223,13 @@ export class ProposerLinks implements Proposers {
     if (address !== undefined) this.#proposers.push(new Member('proposer', id, address, this.#ports));
   }
 
-  /** Asks for the slots [from, to) of a log to be completed. There is at most one request per log in flight. */
+  /**
+   * Asks a proposer to get values chosen in the slots [from, to) of a log. At most one request per log is in flight.
+   */
   fillGap(log: string, from: number, to: number): void {
     if (this.#running.has(log) || this.#running.size >= RUNNING_MAX) return;
     this.#running.add(log);
-    // Never rejects.
+    // `#ask` never rejects.
     void this.#ask(log, from, to).finally(() => this.#running.delete(log));
   }
 

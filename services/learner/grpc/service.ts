@@ -45,10 +45,13 @@ export interface ServiceParts {
   readonly status: StatusPages;
   readonly backup: ReportedBackup;
   readonly metrics: LearnerMetrics;
-  /** The addresses in `--acceptors`, and what it takes to call one. */
+  /** The addresses in `--acceptors`, and the ports needed to connect to one. */
   readonly listed: ReadonlyMap<number, string>;
   readonly ports: MemberPorts;
-  /** Throws while this learner must take no subscribers. */
+  /**
+   * Throws until a quorum of acceptors has confirmed this learner's cluster id. No subscribers are accepted before
+   * that.
+   */
   readonly requireConfirmed: () => void;
 }
 
@@ -56,7 +59,7 @@ export function learnerService(parts: ServiceParts): ServedService {
   const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forget, status, metrics } = parts;
   const { requireConfirmed } = parts;
   const guardStore = (log: string, call: Call): void => {
-    // The log of a store holds what its users may not all see.
+    // Only operators may read a store's log, because it contains all keys regardless of the store's user permissions.
     if (isStoreLog(log)) requireOperator(call, 'the commands of a store');
     parts.placement.requireFollowed(log);
   };

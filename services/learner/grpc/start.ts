@@ -1,4 +1,4 @@
-/** A learner as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
+/** Assembles a learner process: its node, connections, gRPC services and readiness checks. */
 import { STORE_MACHINE, STORE_VERSION } from '../../../shared/kv/command.ts';
 import { createHash, randomBytes } from 'node:crypto';
 import { InvariantError } from '../../../shared/base/assert.ts';
@@ -52,17 +52,19 @@ import { StatusPages } from './status.ts';
 import { Readiness } from '../readiness.ts';
 import { Subscriptions } from '../serve/subscriptions.ts';
 
-/** A save of more would hold up the process for long, however much memory there is. */
+/**
+ * Upper limit on the backlog, however much memory there is. Saving more at once would block the process for too long.
+ */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
-/** Part of the time to stop that is reserved for saving the replica. Milliseconds. */
+/** The part of the shutdown grace period that is reserved for saving the replica, in milliseconds. */
 const STORE_MS = 500;
 
 const newHash = (): Hash => createHash('sha256');
 
 export interface LearnerPorts extends RolePorts, DataPorts {
-  /** Leases do not age by themselves, only by `Stores.advance`. All learners need the same. Default: real time. */
+  /** If set, leases age only through `Stores.advance`, not in real time. All learners need the same value. */
   readonly virtualTime?: VirtualTime | undefined;
-  /** These take the place of the module that the setting `machines` names. */
+  /** State machines to use instead of loading the module that the setting `machines` names. */
   readonly machines?: LoadedMachines['machines'] | undefined;
 }
 
@@ -71,11 +73,11 @@ export interface RunningLearner extends RunningRole {
   readonly stores: Stores;
   readonly replica: Replica;
   readonly node: LearnerNode;
-  /** Logs that are damaged here or lack values that acceptors have dropped, and that no learner can give to this one. */
+  /** Returns the logs that are damaged here or lack trimmed values, and that no other learner can supply. */
   readonly lost: () => string[];
 }
 
-/** Starts a learner. Rejects with what is wrong with its configuration, its folder or its store. */
+/** Starts a learner. Rejects if its settings, data directory or replica are unusable. */
 export async function startLearner(config: LearnerConfig, ports: LearnerPorts): Promise<RunningLearner> {
   const { id, learners } = config;
   if (isFixed(learners) && !learners.has(id))
@@ -84,7 +86,7 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
       `--id is ${id}, and --learners names ${[...learners.keys()].join(', ')} only`,
     );
   const first = quorumSystem(config.quorum, [...config.acceptors.keys()]);
-  // The module's own code runs now, and may wait for ever.
+  // Log this first, because loading runs the module's own code, which may hang.
   if (config.machines !== undefined) ports.log.info({ module: config.machines }, 'loading state machines');
   const loaded = ports.machines ? { machines: ports.machines, moduleHash: '' } : await loadMachines(config.machines);
   const data = await Data.open(config, machinesByLog(loaded.machines), ports);
@@ -131,7 +133,7 @@ class LearnerProcess implements RunningLearner {
     const configuration = configurationId(cluster, [...acceptors.keys()], first.setting);
     const header = { cluster, configuration, role: 'learner', id, incarnation: newIncarnation() } as const;
     const host = new Host({ header, quorum: first, config, ports });
-    // R17: a disk that knows a later configuration does not ask what the settings say of the first.
+    // R17: a newer configuration on disk takes precedence over the settings, which describe only the first one.
     const later = replica.known.later();
     if (later !== undefined) host.adopt(later);
     this.replica = replica;
@@ -237,7 +239,7 @@ class LearnerProcess implements RunningLearner {
       this.#keepHouse();
     });
     host.every(2 * host.timing.tickMs, () => {
-      // All acceptors that this learner knows may be gone. Other learners may know their successors.
+      // No known acceptor responds, so all may have been replaced. Ask the other learners for a newer configuration.
       if (this.#node.acceptors.answering === 0)
         void hearsay.ask(this.#peers.others() ?? [], (told) => this.#isNewer(told));
     });
@@ -260,7 +262,8 @@ class LearnerProcess implements RunningLearner {
         keepDivergences(this.#node, this.#data.disputed);
         this.#peers.close();
         this.#proposers.close();
-        // What waits for space on a full disk, or is not applied in time, is learned again by the next start.
+        // Finish applying, unless the disk is full. The next start learns again whatever is not applied and saved in
+        // time.
         if (this.#data.full === undefined) await this.#node.stop(savesAt - clock.now());
       },
     });
@@ -282,7 +285,8 @@ class LearnerProcess implements RunningLearner {
     return {
       checks: this.#readiness.checks(),
       status: () => this.#status.json(),
-      // Proposers load session tables from learners, and learners compare their states: both must have found this start.
+      // Proposers and other learners must both be able to reach this process: the former load session tables from it,
+      // and the latter compare digests.
       others: () => {
         const [learners, proposers] = [this.#peers.others(), this.#proposers.others()];
         return learners === undefined || proposers === undefined ? undefined : [...learners, ...proposers];
@@ -326,12 +330,12 @@ class LearnerProcess implements RunningLearner {
   }
 
   #fatal(error: unknown): void {
-    // Neither an error in the program nor damage to the store is repaired by another start.
+    // Report a bug or a corrupt replica as a refusal to run, because restarting would not repair either.
     if (error instanceof InvariantError || error instanceof ReplicaDamage) this.#ports.onRefused(error.message);
     else this.#ports.onFatal(messageOf(error), error);
   }
 
-  /** R17: goes on with the acceptors of a newer configuration. */
+  /** R17: switches to the acceptors of a newer configuration. */
   #reconfigure(newest: Configuration): void {
     const host = this.#host;
     if (!this.#isNewer(newest)) return;
@@ -347,7 +351,7 @@ class LearnerProcess implements RunningLearner {
     this.#host.log.info({ number: members.number }, 'a new list of members');
     for (const directory of Object.values(this.#listed)) directory.adopt(members);
     this.#peers.count();
-    // A majority for a state may have come or gone with the number of learners.
+    // Judge digest mismatches again, because the size of a majority depends on the number of learners.
     this.#node.onDivergence();
     this.#stores.onMembers();
   }
@@ -378,15 +382,17 @@ class LearnerProcess implements RunningLearner {
   #makeNode(quorum: QuorumSystem, acceptors: readonly number[]): LearnerNode {
     const config = this.#config;
     const host = this.#host;
-    // What is left of `state` is for the stores.
+    // Votes, the backlog and session tables each get up to a quarter of the `state` budget. The rest is for the stores.
     const { state } = host.memory;
-    // The indexes of stores may grow as large as the whole budget, on top of it, because nothing can wait for their memory.
+    // Store indexes get their own limit, outside the memory budget, because applying a command cannot wait for a
+    // permit.
     this.replica.indexBytesMax = 2 * state.max;
     const quarter = state.max / 4;
     const votes = state.share('votes', quarter);
     const backlog = state.share('backlog', Math.min(quarter, BACKLOG_BYTES_MAX));
     this.replica.limitSessionTables(state.share('sessions', quarter).max);
-    // With a module, an error that nobody catches does not end the process. One that leaves a step of the node half done must.
+    // Make errors in the node's callbacks fatal explicitly. With a user's module loaded, uncaught errors do not end the
+    // process, but the node must not continue after a half-finished step.
     const guarded = (callback: () => void) => (): void => {
       try {
         callback();

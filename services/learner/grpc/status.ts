@@ -31,20 +31,23 @@ export interface StatusOptions extends LoadedMachines {
   readonly peers: Peers;
   readonly proposers: ProposerLinks;
   readonly subscriptions: Subscriptions;
-  /** `compare.interval`, milliseconds. */
+  /** The setting `compare.interval`, in milliseconds. */
   readonly compareMs: number;
-  /** Logs that do not go on. */
+  /** Returns the logs that lack slots and have made no progress recently. */
   readonly stalled: () => readonly string[];
   readonly storeBytes: () => number;
-  /** The stores, and the addresses at which clients of etcd reach them here. */
+  /** Returns the stores, and the addresses at which etcd clients reach them on this learner. */
   readonly stores: () => Pick<Stores, 'url' | 'places'>;
 }
 
 const LOGS_MAX = 1_000;
-/** Stopped logs that a status names; the rest are counted, and `logs` has them. */
+/** Maximum number of stopped logs that a status lists. The rest are only counted, and the method `logs` lists them. */
 const STOPPED_MAX = LIMITS.statusLogsMax;
 
-/** As many as a status names. Sorted, so that lists which are cut off can be compared; Synod's own first, because more depends on them. */
+/**
+ * Selects the logs that a status lists. They are sorted, so that truncated lists from different learners can be
+ * compared, with Synod's own logs first because more depends on them.
+ */
 export function namedInStatus(logs: readonly string[]): string[] {
   const isOwn = (log: string): number => Number(log.startsWith(RESERVED_LOG_PREFIX));
   return logs
@@ -71,7 +74,7 @@ export class StatusPages {
         lacking: namedInStatus(node.missing.all().filter(isOwned)),
       };
     };
-    // This pass goes through the stopped logs, too.
+    // Count stopped logs as behind for the purpose of caching, because `findMissing` iterates over those too.
     const logs = {
       get behind() {
         return node.machine.behind + node.followed.stoppedCount;
@@ -132,7 +135,7 @@ export class StatusPages {
     return { logs, more: false };
   }
 
-  /** The same for `/status.json`. */
+  /** Returns the status for the HTTP endpoint `/status.json`. */
   json(): unknown {
     const { host, node, acceptors, peers } = this.#options;
     const { header } = host;
@@ -190,13 +193,16 @@ export class StatusPages {
     };
   }
 
-  /** The names of all logs, without the stores that are moving here or have left. */
+  /** Returns the names of all logs, except stores that are moving to this group or have left it. */
   #logs(): string[] {
     const { replica, placement } = this.#options.node;
     return [...replica.names(), ...this.#neverApplied()].filter((log) => placement.owns(log));
   }
 
-  /** A log may stop, or be lost, before anything of it is applied. */
+  /**
+   * Returns the logs that stopped or went missing before any slot was applied, and that are therefore not in the
+   * replica.
+   */
   #neverApplied(): string[] {
     const { node } = this.#options;
     const logs = new Set([...node.followed.stoppedNames(), ...node.missing.all()]);

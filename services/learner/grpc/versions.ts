@@ -1,7 +1,8 @@
 /**
- * The versions of state machines that other learners had before this start. Without them, one learner that is down would set the others
- * back to the oldest version when they restart. Only a version that all learners had is kept, because
- * from that one none may go back. The file also has the newest versions that were in use, so that an older build refuses to start.
+ * Persists the state machine versions of the other learners. Without this file, a learner that restarts while a peer is
+ * down would have to assume the oldest versions. A version is recorded only once all learners have it, because none may
+ * be downgraded after that. The file also records the newest versions ever in use, so that an older build refuses to
+ * start.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { STORE_MACHINE, STORE_VERSION } from '../../../shared/kv/command.ts';
@@ -13,18 +14,21 @@ import { oldestVersion } from '../compare/versions.ts';
 import type { VersionRecords } from '../compare/versions.ts';
 
 const FILE = 'versions.json';
-/** In place of a learner's id, it marks the row with the newest version that was ever in use. */
+/** A pseudo learner id, for the rows that hold the newest version of each machine that was ever in use. */
 const IN_USE = 0;
 
-/** Version 0: the learner lacked the machine. */
+/** One row of the file. Version 0 means that the learner lacked the machine. */
 type Row = readonly [learner: number, machine: string, version: number];
 
 export class KeptVersions implements VersionRecords {
   readonly #list: KeptList<Row>;
-  /** The same rows, by learner and machine. */
+  /** The rows of `#list`, indexed by learner and machine. */
   readonly #versions = new Map<number, Map<string, number>>();
 
-  /** The caller holds the folder's lock. A file that is missing or damaged says nothing. So does no folder. */
+  /**
+   * The caller must hold the directory's lock. A missing or corrupt file counts as empty. Without a directory, nothing
+   * is persisted.
+   */
   constructor(folder: string | undefined, log: Log) {
     this.#list = new KeptList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
     for (const [learner, machine, version] of this.#list.rows) this.#set(learner, machine, version);
@@ -34,17 +38,20 @@ export class KeptVersions implements VersionRecords {
     return Math.max(oldestVersion(machine), this.#get(learner, machine) ?? 0);
   }
 
-  /** Whether the learner had no such machine when it was last heard. */
+  /** Whether the learner lacked this machine when it was last connected. */
   lacked(learner: number, machine: string): boolean {
     return this.#get(learner, machine) === 0;
   }
 
-  /** Those that were heard, and not forgotten since. */
+  /** The ids of the learners that have records. */
   get learners(): ReadonlySet<number> {
     return new Set(this.#versions.keys().filter((learner) => learner !== IN_USE));
   }
 
-  /** Also version 1 is kept: it says that there is such a learner. */
+  /**
+   * Records a learner's version of a machine. Even the default, version 1, is stored, because it shows that the learner
+   * exists.
+   */
   keep(learner: number, machine: string, version: number): void {
     if (this.#get(learner, machine) === version && !this.#list.hasFailed) return;
     this.#set(learner, machine, version);
@@ -56,8 +63,9 @@ export class KeptVersions implements VersionRecords {
   }
 
   /**
-   * Throws FAILED_PRECONDITION if a newer build has used commands that this one does not know. The replica may hold their effects
-   * already, so this build would not meet them in a log, and would serve rows that it does not understand.
+   * Throws FAILED_PRECONDITION if a newer build has used commands that this one does not know. The replica may already
+   * contain their effects, so this build would not stop at them in a log, but would serve rows that it does not
+   * understand.
    */
   requireKnownCommands(): void {
     for (const [machine, used] of this.#versions.get(IN_USE) ?? []) {
@@ -76,7 +84,7 @@ export class KeptVersions implements VersionRecords {
     if (learners.length > 0) this.#save();
   }
 
-  /** Nothing is written to the folder once this has resolved. */
+  /** Once this has resolved, nothing more is written to the directory. */
   close(): Promise<void> {
     return this.#list.close();
   }

@@ -1,4 +1,7 @@
-/** What the handlers of a learner have in common. The server has admitted their requests, and counts their answers (R14). */
+/**
+ * Helpers for a learner's request handlers. The gRPC server has already admitted each request, and accounts for the
+ * memory of its response (R14).
+ */
 import { answerWhenItFits } from '../../../shared/base/answers.ts';
 import type { Memory } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
@@ -7,7 +10,7 @@ import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
 import type { Call, Stream } from '../../../shared/wire/calls.ts';
 
-/** What handlers use of their process. */
+/** The process-wide resources that handlers use. */
 export interface Resources {
   readonly clock: Clock;
   readonly log: Log;
@@ -16,12 +19,18 @@ export interface Resources {
   readonly timing: Timing;
 }
 
-/** How long a call waits for a quorum or a slot. Its caller may allow days, and leave long before. */
+/**
+ * Returns how long a call may wait for a quorum or a slot. This caps the client's deadline, which may be days although
+ * the client is long gone.
+ */
 export function waitMsOf(call: Call, { timing }: Pick<Resources, 'timing'>): number {
   return Math.min(call.timeoutMs, timing.idleMs);
 }
 
-/** Makes the answer of a call. Those who waited for the same answer of a quorum would otherwise all go on in one tick. */
+/**
+ * Builds a call's response on the scheduler, once there is memory for it. Otherwise all reads that waited for the same
+ * quorum reply would run in one tick.
+ */
 export function scheduled<T>({ memory, scheduler }: Resources, call: Call, make: () => T): Promise<T> {
   return answerWhenItFits({ answers: memory.answers, scheduler }, call.source, make);
 }

@@ -7,7 +7,10 @@ import { readFacts } from '../../../shared/machine/cluster-facts.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { LearnerNode } from '../node.ts';
 
-/** Returns the error for a subscription that must not start at `from`. Rejects if no quorum answers. */
+/**
+ * Returns an error if `from` lies beyond the log's end in a restored cluster, and otherwise undefined. Rejects if no
+ * quorum responds.
+ */
 export async function checkStart(
   { replica, barrier }: Pick<LearnerNode, 'replica' | 'barrier'>,
   log: string,
@@ -15,7 +18,8 @@ export async function checkStart(
   timeoutMs: number,
 ): Promise<SynodError | undefined> {
   if (from <= (replica.progress(log)?.next ?? 0)) return undefined;
-  // This learner may only be behind. It may even have started empty, and not know of the restore yet.
+  // Ask a quorum, because this learner may only be behind. It may even have started empty, and not know of the restore
+  // yet.
   const end = await barrier.end(log, timeoutMs);
   if (from <= end) return undefined;
   await barrier.linearizable(STORES_LOG, Infinity, timeoutMs);

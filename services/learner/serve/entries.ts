@@ -6,7 +6,7 @@ import { Effect } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 
-/** Where to begin. A reader that asks for slot 0 wants the log from its beginning, wherever that is by now. */
+/** Returns the slot at which a read starts. A request for slot 0 means the oldest slot that is still retained. */
 export function firstSlot(replica: Replica, log: string, from: number): number {
   return from === 0 ? (replica.progress(log)?.first ?? 0) : from;
 }

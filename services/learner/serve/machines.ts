@@ -1,4 +1,4 @@
-/** Commands and questions of clients to state machines. */
+/** The handlers for clients' commands (`Execute`) and read-only queries (`Ask`) to state machines. */
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -29,18 +29,21 @@ import { scheduled, waitMsOf } from './calls.ts';
 import type { Resources } from './calls.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-/** Of a result or an answer of a state machine. It must fit into one message, with its envelope. */
+/** Maximum size of a state machine's result or query response, so that it fits into one message with its envelope. */
 export const RESULT_BYTES_MAX = LIMITS.messageBytesMax - 1024;
 
 /** What is known of the state machines of the other learners. */
 interface Others {
-  /** The version of commands that all of them understand. */
+  /** Returns the newest command version of a machine that all learners understand. */
   versionOf(machine: string): number;
-  /** Throws if a command must wait for a learner that lacks the machine. */
+  /** Throws if commands must be refused because another learner lacks the machine. */
   requireEverywhere(machine: string): void;
 }
 
-/** The list of a built-in state machine, by its log. It can have a thousand rows, so reading it is scheduled. */
+/**
+ * Reads the list that a built-in state machine keeps, given its log. This runs on the scheduler, because a list can
+ * have a thousand rows.
+ */
 type ListOf = (log: string) => Promise<unknown>;
 
 interface MachineResources extends Resources {
@@ -53,9 +56,12 @@ export class Machines {
   readonly #node: LearnerNode;
   readonly #resources: MachineResources;
   readonly #others: Others;
-  /** Why this learner learns nothing, if so. */
+  /** Returns a message if this learner cannot learn for lack of a quorum of acceptors. */
   readonly #deafness: () => string | undefined;
-  /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
+  /**
+   * The logs that have passed a linearizable barrier since this process started. Only then are local queries allowed,
+   * so that a restart cannot make responses go back in time.
+   */
   readonly #current = new Set<string>();
 
   constructor(
@@ -82,20 +88,22 @@ export class Machines {
     const tag = request.requestId ? requestTag(request.requestId, request.command) : undefined;
     const halted = followed.stopOf(log);
     if (halted?.isEnded === true) throw stoppedError(halted);
-    // The command would take effect, and this learner could not say how. Another one may.
+    // Refuse if the log is stopped here: the command would take effect, but only another learner could report its
+    // result.
     if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message).because('log-stopped');
     this.#others.requireEverywhere(request.machine);
-    // Operators must always be able to make room.
+    // The operators' machines skip the overload and space checks, because their commands are how space is freed.
     const isOfOperators = machine === retention || machine === stores;
     if (!isOfOperators) requireRoom(this.#node, log);
-    // The command could take effect, and this learner would not learn its result.
+    // Refuse without a quorum of acceptors: the command could take effect, but this learner would not learn its result.
     const deafness = isOfOperators ? undefined : this.#deafness();
     if (deafness !== undefined) throw new SynodError('UNAVAILABLE', deafness);
     let checked: Uint8Array;
     try {
       checked = this.#check(machine, request);
     } catch (error) {
-      // `check` may look at the time, and so refuse the retry of a command that has taken effect.
+      // `check` may depend on the time, and so reject the retry of a request that already took effect. Return the
+      // original result then.
       const earlier = tag && (await this.#findEarlier(log, tag, call));
       if (earlier === undefined) throw error;
       return earlier;
@@ -110,13 +118,15 @@ export class Machines {
       machine === retention
         ? await checkRetention(this.#node, listOf, command, endsEmpty(request.command), checkMs)
         : undefined;
-    // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
+    // Write the audit line after all checks, because audit lines are not rate limited, and before proposing, because
+    // the command may take effect without a response.
     if (isOfOperators)
       this.#resources.log.info(
         { audit: true, by: call.caller?.name, peer: call.peer, command: decodeJson(command) },
         machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
       );
-    // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
+    // Time out just before the client does, so that it gets the reason (such as no reachable proposer) instead of a
+    // bare timeout.
     const deadline = {
       timeoutMs: beforeDeadline(call.timeoutMs),
       get isCancelled() {
@@ -127,7 +137,8 @@ export class Machines {
       ? logs.of(log).execute(command, deadline)
       : logs.executeRequest(log, command, tag, deadline));
     const result = applied as Uint8Array;
-    // A command that came too late has ended nothing.
+    // Wait until the acceptors have dropped the ended log. Skip that if the command was refused as stale, and so ended
+    // nothing.
     if (ended !== undefined && this.#node.ended.has(ended))
       await this.#node.ended.over(ended, beforeDeadline(waitMsOf(call, this.#resources)));
     if (result.length > RESULT_BYTES_MAX)
@@ -161,12 +172,12 @@ export class Machines {
   }
 
   #check(machine: StateMachine, { machine: name, command }: ExecuteRequest): Uint8Array {
-    // The machine gets a copy, because the request is a view into memory that holds the requests of others, too.
+    // Pass a copy, because the request is a view into a buffer that also holds other clients' requests.
     const check = (): unknown => machine.check(copyOf(command), this.#others.versionOf(name));
     return ofMachine(name, () => bytesOfMachine(check(), 'the command that `check` returned'));
   }
 
-  /** The answer to an earlier attempt of a request, if one has taken effect. */
+  /** Returns the response to an earlier attempt of this request, if one has taken effect. */
   async #findEarlier(log: string, tag: Uint8Array, call: Call): Promise<ExecuteResponse | undefined> {
     const { barrier, replica } = this.#node;
     await barrier.linearizable(log, Infinity, waitMsOf(call, this.#resources));
@@ -186,7 +197,10 @@ export class Machines {
   }
 }
 
-/** Commands that wait behind a long one stay in the journals, which all logs share. */
+/**
+ * Refuses a command if its log is far behind at this learner. Unapplied commands stay in the acceptors' journals, which
+ * all logs share.
+ */
 function requireRoom(node: LearnerNode, log: string): void {
   if (!node.applier.isFarBehind(log)) return;
   throw new SynodError(
@@ -195,7 +209,10 @@ function requireRoom(node: LearnerNode, log: string): void {
   );
 }
 
-/** On a disk that is full every save waits, also that of a command that would free it. Nobody knows what a module's command adds. */
+/**
+ * Refuses commands while the disk is nearly full, except a counter `clear`; any other might add data. On a completely
+ * full disk every save would block, even one that frees space.
+ */
 function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): void {
   if (!node.backlog.isDiskNearlyFull || (machine === 'counters' && 'clear' in parseObject(command))) return;
   throw new SynodError(
@@ -204,10 +221,13 @@ function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): 
   ).because('no-space');
 }
 
-/** Revisions that a store may still get while it is being deleted. */
+/** A safety margin for the revisions that a store may still gain while it is being deleted. */
 const LATE_REVISIONS = 1_000_000;
 
-/** A command that deletes a store says how far its revisions went, and one that creates a store which numbers have been used. */
+/**
+ * Completes a `stores` command before it is proposed. A "delete" gets an upper bound on the store's revisions, and a
+ * "create" gets the highest store number whose log is already in use.
+ */
 export async function settle(
   node: LearnerNode,
   listOf: ListOf,
@@ -232,7 +252,10 @@ export async function settle(
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
 }
 
-/** False if the log is stopped here, or not applied to its end in time. Deleting such a store may be the only way out. */
+/**
+ * Whether a log can be applied to its end here in time. A stopped or lagging log gives false instead of an error,
+ * because deleting such a store may be the only remedy.
+ */
 async function canRead(node: LearnerNode, log: string, timeoutMs: number): Promise<boolean> {
   if (node.followed.stopOf(log) !== undefined) return false;
   try {
@@ -245,8 +268,9 @@ async function canRead(node: LearnerNode, log: string, timeoutMs: number): Promi
 }
 
 /**
- * The last number before one whose log was never used. A cluster that was restored without the list of its stores may still have their logs,
- * and those of deleted ones take no values any more.
+ * Searches upwards from `last`, and returns the last store number before one whose log was never used. A cluster that
+ * was restored without its list of stores may still have their logs, and the logs of deleted stores accept no more
+ * values.
  */
 export async function lastUsed(last: number, endOf: (log: string) => Promise<number>): Promise<number> {
   const isUsed = async (log: string): Promise<boolean> => {
@@ -262,7 +286,10 @@ export async function lastUsed(last: number, endOf: (log: string) => Promise<num
   return number;
 }
 
-/** Refuses what cannot be meant, before it enters the log. Returns the log that the command ends, if it is one that does. */
+/**
+ * Refuses a retention command that must be a mistake, before it enters the log. For an "end" command, returns the log
+ * that it ends.
+ */
 async function checkRetention(
   node: LearnerNode,
   listOf: ListOf,
@@ -273,24 +300,27 @@ async function checkRetention(
   const { replica, ended, barrier } = node;
   const wanted = decodeJson(command) as RetentionCommand;
   if ('keep' in wanted) {
-    // Limits may come before the first value. Those of logs that never come would stay for ever.
+    // A policy may be set before its log exists. Limit the number of policies, because those of logs that never appear
+    // would stay forever.
     if (node.retention.size < LIMITS.logsMax || replica.progress(wanted.keep) !== undefined) return undefined;
     const message = `there is no log "${wanted.keep}" here, and limits are set for ${node.retention.size} logs (the limit): set them once it has values`;
     throw new SynodError('RESOURCE_EXHAUSTED', message);
   }
   const log = 'end' in wanted ? wanted.end : wanted.trim;
-  // Also if no store has this log now: one may have it by the time that the command is chosen.
+  // Refuse even if no store has this log now, because one may be created before the command is chosen.
   if (isStoreLog(log))
     throw new SynodError('INVALID_ARGUMENT', `log "${log}" is that of a store: see synodctl store delete`);
   if ('end' in wanted && ended.has(log)) return log;
-  // This learner may be behind, so a quorum says where the log ends. No quorum answers for a log that cannot be inherited (R17).
+  // Ask a quorum where the log ends, because this learner may be behind. `--empty` skips that, because no quorum
+  // responds for a log that a reconfiguration could not transfer (R17).
   const end = mayBeEmpty ? 0 : await barrier.end(log, timeoutMs / 2);
-  // A mistyped name would be used up for ever. But a proposal that failed may have left promises, which only an end removes.
+  // Refuse a log without values unless `--empty` is given, because ending a mistyped name would block that name
+  // forever. The flag is for logs in which a failed proposal left only promises.
   if (end === 0 && !mayBeEmpty) {
     const hint = 'end' in wanted ? ' with values. If synodctl logs lists it, end it with --empty' : '';
     throw new SynodError('NOT_FOUND', `there is no log "${log}"${hint}`).because('no-such-log');
   }
-  // A limit above the end of a log would drop values that are yet to come.
+  // Refuse to trim beyond the log's end, which would drop values that are yet to be written.
   if ('trim' in wanted && wanted.below > end)
     throw new SynodError(
       'INVALID_ARGUMENT',
@@ -304,8 +334,9 @@ async function checkRetention(
 }
 
 /**
- * What a machine throws, as an answer to the caller. Machines of others know no SynodError, so the code counts. Whatever else is thrown is a
- * fault of the module, which all learners have: nobody needs to try again.
+ * Runs state machine code, and converts what it throws into an error for the client. Users' modules have no SynodError,
+ * so a refusal is recognized by its `code`. Anything else is a bug in the module, which all learners share, so it is
+ * reported as not worth retrying.
  */
 function ofMachine<T>(name: string, run: () => T): T {
   try {

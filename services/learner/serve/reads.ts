@@ -20,7 +20,7 @@ import type { Resources } from './calls.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-/** Limits of one answer. */
+/** Maximum entries, and approximate maximum bytes, in one response. */
 const ENTRIES_MAX = 1_000;
 const BYTES_MAX = 1024 * 1024;
 /** Limit for the slots that are examined for one answer. */
@@ -41,14 +41,15 @@ export class Reads {
     const { barrier } = this.#node;
     if (!request.linearizable)
       return scheduled(this.#resources, call, () => this.#answer(request, log, from, to, undefined));
-    // A proposer has only a few reads under way, and one that waits in vain holds up other logs.
+    // Fail at once if the requested slots are lost. A proposer runs only a few reads at a time, so one that waits in
+    // vain blocks other logs.
     if ((to ?? Infinity) > (this.#node.missing.gapOf(log) ?? Infinity) && this.#node.missing.isLost(log))
       throw lostError(log);
     const end = await barrier.linearizable(log, to ?? Infinity, waitMsOf(call, this.#resources));
     return scheduled(this.#resources, call, () => this.#answer(request, log, from, to, end));
   }
 
-  /** `end`: what a quorum said; undefined if none was asked. */
+  /** Builds the response to a read. `end` is the log's end according to a quorum, or undefined for a local read. */
   #answer(
     request: ReadRequest,
     log: string,
@@ -64,7 +65,8 @@ export class Reads {
     }
     const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX);
     const page = this.#page(log, firstSlot(replica, log, from), to, limit, request.all);
-    // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
+    // An empty page means the end of the log. So throw instead if the log is stopped here or its later slots are
+    // missing.
     if (page.entries.length > 0 || page.next < page.applied) return page;
     followed.requireUnstopped(log, to);
     if ((to ?? Infinity) > page.applied) this.#requireNoGap(log);
@@ -76,7 +78,7 @@ export class Reads {
     throw this.#node.missing.isLost(log) ? lostError(log) : lackingError(log, this.#node);
   }
 
-  /** Does not wait until the slots are applied. */
+  /** Returns the log's end according to a quorum, without waiting until those slots are applied here. */
   async end(request: EndRequest, call: Call): Promise<EndResponse> {
     const log = logName(request.log);
     const { replica, barrier } = this.#node;
@@ -106,7 +108,10 @@ export class Reads {
   }
 }
 
-/** `nowhere`: a quorum of acceptors has no vote in the log. Otherwise, only this learner does not know it. */
+/**
+ * Builds the error for an unknown log. `nowhere` is true if a quorum of acceptors has no vote in it; otherwise only
+ * this learner is known to lack it.
+ */
 function notFound(log: string, nowhere: boolean): SynodError {
   return new SynodError(
     'NOT_FOUND',
@@ -124,7 +129,10 @@ function lostText(log: string): string {
   return `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/run/backup.md`;
 }
 
-/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. A subscriber gets it also if they are lost, so that it goes on once they are back. */
+/**
+ * Builds the error for a client that has reached this learner's last slot of a log whose later slots the acceptors have
+ * trimmed. It is UNAVAILABLE even if those slots are lost, so that a subscriber keeps retrying until they are back.
+ */
 export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'missing'>): SynodError {
   const why = node.missing.isLost(log) ? lostText(log) : node.waitsFor(log);
   return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`).because(

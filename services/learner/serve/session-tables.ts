@@ -1,4 +1,4 @@
-/** Sends the session table of a log to its new leader, which answers retries from it (R12). */
+/** Sends a log's session table to the log's new leader, which uses it to recognize retries (R12). */
 import type { Budget, Permit } from '../../../shared/base/budget.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
@@ -10,16 +10,22 @@ import { drained } from './calls.ts';
 import type { Resources } from './calls.ts';
 
 const CHUNK_BYTES = 256 * 1024;
-/** A table of up to this much memory does not wait behind large ones. */
+/** A table of at most this many bytes in memory counts as small, and does not wait behind large ones. */
 const SMALL_BYTES = 1024 * 1024;
-/** The parts of the share that a table counts for. Its size is known only once it is exported, and one near the limits has some 80 MB. */
+/**
+ * The fraction of `#budget` that one export reserves. The real size is known only after the export, and reaches about
+ * 80 MB.
+ */
 const PART = { small: 1 / 32, large: 3 / 4 };
 
 export class SessionTables {
   readonly #node: LearnerNode;
   readonly #resources: Resources;
   readonly #newHash: () => Hash;
-  /** Each table on its way is a copy in memory. Those that do not fit wait: a new leader of many logs needs all of them. */
+  /**
+   * Bounds the memory of the tables being sent. Requests that do not fit wait instead of failing, because a new leader
+   * of many logs needs all their tables.
+   */
   readonly #budget: Budget;
 
   constructor(node: LearnerNode, resources: Resources, newHash: () => Hash) {
@@ -37,7 +43,8 @@ export class SessionTables {
     const { applier, barrier, followed, replica } = this.#node;
     const { scheduler, clock, timing } = this.#resources;
     followed.requireUnstopped(log);
-    // A proposer loads only some tables at a time, and the logs that free the disk may need one, too.
+    // Fail at once if the log is paused for lack of disk space. A proposer loads only a few tables at a time, and the
+    // logs whose commands free space may need theirs.
     applier.requireSpace(log, atLeast);
     await barrier.applied(log, atLeast, Math.min(stream.timeoutMs, timing.callMs));
     await scheduler.run('member', log, replica.load(log));

@@ -20,16 +20,18 @@ const PAGE = { slots: 1_000, bytes: 256 * 1024 };
 interface Subscriber {
   readonly log: string;
   readonly stream: Stream<SubscribeResponse>;
-  /** As the request has them. */
+  /** `from` and `all` are the fields of the `SubscribeRequest`. */
   readonly from: number;
   readonly all: boolean;
   /** The first slot that was not sent. */
   next: number;
-  /** What it waits for. */
+  /**
+   * What the subscription is waiting for: new entries, its turn on the scheduler, or the client to read what was sent.
+   */
   state: 'entries' | 'scheduler' | 'reader';
-  /** Acceptors have said that its log is not ended. */
+  /** True once a quorum of acceptors has confirmed that the log is not ended. */
   isLogAlive: boolean;
-  /** `checkStart` has not run yet, or no quorum has answered it. */
+  /** True if `checkStart` has not run yet, or must be repeated because no quorum responded. */
   needsStartCheck: boolean;
 }
 
@@ -37,7 +39,7 @@ export class Subscriptions {
   readonly #node: LearnerNode;
   readonly #resources: Resources;
   readonly #all = new Set<Subscriber>();
-  /** Logs with subscribers, of which values were missing at the last look. */
+  /** The subscribed logs that lacked trimmed values at the last `checkWaiting`. */
   #missing = new Set<string>();
 
   constructor(node: LearnerNode, resources: Resources) {
@@ -49,7 +51,7 @@ export class Subscriptions {
     return this.#all.size;
   }
 
-  /** Resolves when the stream has ended. */
+  /** Serves one subscription, and resolves when its stream has ended. */
   serve({ log, from, all }: SubscribeRequest, stream: Stream<SubscribeResponse>): Promise<void> {
     const asked = { log: logName(log), from: whole(from, 'from'), all };
     const subscriber: Subscriber = {
@@ -80,7 +82,10 @@ export class Subscriptions {
     });
   }
 
-  /** Call it now and then. It sends subscribers that wait in vain to another learner. `whyDeaf`: this one hears no quorum. */
+  /**
+   * Fails the subscriptions that this learner cannot serve, so that their clients try another. `whyNoQuorum` is set
+   * while it lacks a quorum of acceptors. Call this periodically.
+   */
   look(whyDeaf: string | undefined): void {
     const { missing } = this.#node;
     const waiting = [...this.#all].filter(({ state }) => state === 'entries');
@@ -109,7 +114,10 @@ export class Subscriptions {
     );
   }
 
-  /** Only acceptors can tell. One answer is enough: a later end comes through the list of ended logs, so some learner has it. */
+  /**
+   * Asks the acceptors whether the log was ended, because this learner's retention log is missing. Asking once is
+   * enough: a later end would go through the retention log, so some learner would have it.
+   */
   #askWhetherEnded(subscriber: Subscriber): void {
     this.#node.barrier.end(subscriber.log, this.#resources.timing.tickMs).then(
       () => (subscriber.isLogAlive = true),
@@ -123,7 +131,7 @@ export class Subscriptions {
     const { memory, scheduler } = this.#resources;
     const { stream } = subscriber;
     subscriber.state = 'scheduler';
-    // One entry may be for a thousand subscribers.
+    // Wait for memory before building a page, because one new entry may wake a thousand subscribers.
     whenAnswersFit({ answers: memory.answers, scheduler }, stream.source, () => {
       try {
         do if (stream.isCancelled || !this.#sendPage(subscriber)) return;
@@ -135,11 +143,14 @@ export class Subscriptions {
     });
   }
 
-  /** False if the subscriber has to wait now. */
+  /**
+   * Sends the next page of entries. Returns false if the subscription must now wait for new entries or for its client.
+   */
   #sendPage(subscriber: Subscriber): boolean {
     const { replica, followed } = this.#node;
     const { log, stream, all } = subscriber;
-    // A log may arrive here as a copy that lacks its first entries while the subscriber waits.
+    // Resolve the start slot only now: while the subscriber waited, the log may have arrived as a copy without its
+    // first entries.
     if (subscriber.next === 0) subscriber.next = firstSlot(replica, log, subscriber.from);
     const { next } = subscriber;
     const end = Math.min(replica.progress(log)?.next ?? 0, followed.stopOf(log)?.slot ?? Infinity);

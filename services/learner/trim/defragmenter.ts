@@ -1,4 +1,4 @@
-/** Gives the free part of the learner's file back to the system: when somebody asks, and when most of it has been free for a while. */
+/** Shrinks the learner's database file, on request or when most of it has been free for a while. */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
@@ -21,7 +21,7 @@ interface Ports {
   readonly log: Log;
 }
 
-/** Less is not worth a copy of the file unless somebody asks. */
+/** The file is shrunk automatically only if at least this many bytes are free. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 
 export class Defragmenter {
@@ -29,7 +29,7 @@ export class Defragmenter {
   readonly #ports: Ports;
   readonly #shortage: Shortage;
   #running: Promise<void> | undefined;
-  /** Since when most of the file is free. Space that is soon used again should stay. */
+  /** Since when most of the file has been free. Shrinking waits a while, because the space may soon be used again. */
   #freeSince: number | undefined;
 
   constructor(parts: Parts, ports: Ports) {
@@ -53,7 +53,10 @@ export class Defragmenter {
     });
   }
 
-  /** Drops the entries of a store, which are most of a file whose keys were deleted, and shrinks the file. */
+  /**
+   * Drops a store's retained log entries, and then shrinks the file. After keys are deleted, those entries are most of
+   * what is left.
+   */
   async defragment(log: string): Promise<void> {
     const { replica, retention } = this.#parts;
     retention.dropAll(log);
@@ -62,7 +65,8 @@ export class Defragmenter {
       hasMore = replica.sweep(SWEPT_ROWS);
       await replica.save();
     }
-    // One that is under way may have copied what is removed now.
+    // Wait for a running shrink and then start another, because it may already have copied the rows that were just
+    // deleted.
     await this.#running?.catch(() => undefined);
     await this.#shrink();
   }

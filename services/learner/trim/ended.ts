@@ -1,6 +1,7 @@
 /**
- * Logs that a command ended (`shared/machine/retention.ts`). This learner drops them, and has the acceptors drop them. An acceptor that
- * was away meanwhile still reports such a log, and is told again: so no late message and no old disk brings a log back.
+ * Removes the logs that a retention command has ended (`shared/machine/retention.ts`), here and at the acceptors. An
+ * acceptor that was down meanwhile still sends messages about such a log, and is then notified again. So neither a late
+ * message nor an old disk can bring a log back.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
@@ -17,15 +18,18 @@ interface Node {
   onEnded(log: string): void;
 }
 
-/** Logs that the acceptors are told of in one tick. */
+/** Maximum number of ended logs of which the acceptors are notified in one tick. */
 const TOLD_AT_ONCE = 1_000;
-/** Every acceptor. */
+/** A bit set that contains every acceptor. */
 const ALL = -1;
 
 export class EndedLogs {
   readonly #node: Node;
   readonly #clock: Clock;
-  /** The acceptors that have dropped a log, as far as is known, by log, until all that are heard have. */
+  /**
+   * For each ended log, a bit set of the acceptors that have confirmed dropping it. The entry is removed once enough
+   * acceptors, and all connected ones, have.
+   */
   readonly #open = new Map<string, number>();
   readonly #waiting = new Set<() => void>();
 
@@ -39,7 +43,7 @@ export class EndedLogs {
     return this.#node.replica.isGone(log);
   }
 
-  /** Drops all logs that were ended. Call it at the start, and after what ended them came as a copy. */
+  /** Drops all ended logs. Call this at startup, and after a copy has replaced the retention log. */
   dropAll(): void {
     const { replica, machine } = this.#node;
     for (const log of new Set([...machine.names(), ...replica.names()])) this.drop(log);
@@ -55,19 +59,21 @@ export class EndedLogs {
     this.#tell(log, 0);
   }
 
-  /** R17: the acceptors are others from now on. Each says for itself that it has dropped a log. */
+  /**
+   * R17: clears the confirmations after a reconfiguration, because each of the new acceptors must confirm for itself.
+   */
   reconfigure(): void {
     for (const log of this.#open.keys()) this.#open.set(log, 0);
   }
 
-  /** An acceptor still reports a log that was ended. */
+  /** Notifies an acceptor again, because it has sent a message about a log that was ended. */
   remind(acceptor: number, log: string): void {
     const by = this.#open.get(log) ?? ALL;
     this.#open.set(log, by & ~(1 << acceptor));
     this.#send(acceptor, log);
   }
 
-  /** An acceptor has dropped the log. */
+  /** Records an acceptor's confirmation that it has dropped the log. */
   dropped(acceptor: number, log: string): void {
     const by = this.#open.get(log);
     if (by === undefined) return;
@@ -76,20 +82,23 @@ export class EndedLogs {
     for (const look of this.#waiting) look();
   }
 
-  /** Call it about once a second: acceptors drop a log when enough learners say so, and messages may be lost. */
+  /**
+   * Repeats the unconfirmed notices. An acceptor drops a log only when enough learners have notified it, and messages
+   * may be lost. Call this about once a second.
+   */
   tick(): void {
     for (const [log, by] of [...this.#open].slice(0, TOLD_AT_ONCE)) {
       this.#settle(log);
       if (!this.#open.delete(log)) continue;
-      // It goes to the end of the line.
+      // Reinsert the log at the end of the map, so that the next tick starts with other logs.
       this.#open.set(log, by);
       this.#tell(log, by);
     }
   }
 
   /**
-   * Resolves when no value can be chosen in the log any more. Rejects with DEADLINE_EXCEEDED if too few acceptors have dropped it in time;
-   * they will.
+   * Resolves once so many acceptors have dropped the log that no value can be chosen in it. Rejects with
+   * DEADLINE_EXCEEDED after `timeoutMs`, although the removal continues.
    */
   over(log: string, timeoutMs: number): Promise<void> {
     const isOver = (): boolean => {
@@ -126,13 +135,16 @@ export class EndedLogs {
     this.#node.acceptors.send(acceptor, { kind: 'ended', log });
   }
 
-  /** Acceptors that are not heard are told when they report the log. */
+  /**
+   * Stops tracking a log once enough acceptors, and all connected ones, have dropped it. The others are notified by
+   * `remind` when they mention the log.
+   */
   #settle(log: string): void {
     const by = this.#open.get(log) ?? 0;
     if (this.#isOver(by) && (this.#node.acceptors.connected & ~by) === 0) this.#open.delete(log);
   }
 
-  /** Whether every quorum has an acceptor that dropped the log. */
+  /** Whether every possible quorum contains an acceptor from the bit set `by`, which have dropped the log. */
   #isOver(by: number): boolean {
     const { quorum } = this.#node;
     const rest = ((1 << quorum.size) - 1) & ~by;

@@ -1,13 +1,16 @@
 /**
- * Tells all acceptors what this learner's disk holds: this allows them to drop votes. Only durable slots are reported, a few times
- * a second, and only for logs that changed.
+ * Reports to the acceptors how much of each log is durable at this learner (`held`), which lets them trim their votes.
+ * Reports go out a few times a second, and only for logs that changed.
  */
 import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 
-/** Reports to an acceptor that has connected, at once and with each tick. Those of 100,000 logs would hold up both processes. */
+/**
+ * Maximum number of reports sent at once to a newly connected acceptor. Sending those of 100,000 logs together would
+ * block both processes.
+ */
 const TOLD_AT_ONCE = 2_000;
 
 interface Node {
@@ -20,14 +23,14 @@ interface Node {
 export class HeldReports {
   readonly #node: Node;
   readonly #changed = new Set<string>();
-  /** The reports that each acceptor has still to get since it connected, by its position. */
+  /** For each newly connected acceptor, by position: an iterator over the reports that it has yet to receive. */
   readonly #untold = new Map<number, Iterator<readonly [log: string, held: number], void>>();
 
   constructor(node: Node) {
     this.#node = node;
   }
 
-  /** The report for this log is out of date. */
+  /** Marks a log to be reported to all acceptors in the next tick. */
   changed(log: string): void {
     this.#changed.add(log);
   }
@@ -38,7 +41,10 @@ export class HeldReports {
     this.#tellMore(acceptor);
   }
 
-  /** Each is read when its turn comes, so it is never older than a report that `tick` has sent. */
+  /**
+   * Iterates over the durable positions of all logs. Each is read only when it is about to be sent, so it is never
+   * older than a report that `tick` has already sent.
+   */
   *#all(): Iterator<readonly [string, number], void> {
     for (const log of this.#node.followed.stoppedNames())
       if ((this.#node.replica.progress(log)?.held ?? 0) === 0) yield [log, 0];
@@ -54,7 +60,7 @@ export class HeldReports {
     }
   }
 
-  /** Call a few times a second after a change, and while it returns true. */
+  /** Sends the pending reports. Call this a few times a second after a change, and for as long as it returns true. */
   tick(): boolean {
     for (const log of this.#changed) {
       const held = this.#node.replica.progress(log)?.held ?? 0;

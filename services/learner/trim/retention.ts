@@ -1,4 +1,7 @@
-/** Drops the old entries of logs: of those with a state machine or probes, and of those for which people have set limits. */
+/**
+ * Drops old entries: automatically from state machine logs and probe logs, and from other logs according to the
+ * operators' retention policies.
+ */
 import { isProbeLog } from '../../../shared/base/limits.ts';
 import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
@@ -23,17 +26,23 @@ interface Node {
   readonly isStopping: boolean;
 }
 
-/** For the entries of all stores and state machines together. No quota counts them, and refused commands are among them. */
+/**
+ * Maximum bytes of log entries retained for all stores and state machines together. They need their own limit, because
+ * no quota covers them and they include refused commands.
+ */
 export const KEPT_BYTES_MAX = 128 * 1024 * 1024;
 const BARRIER_MS = 5_000;
-/** Loading a log to drop its entries writes its session rows, so that waits while this much is unsaved (R14). */
+/**
+ * R14: while this many bytes are unsaved, no log is loaded just to drop its entries, because that would write its
+ * session rows too.
+ */
 export const UNSAVED_BYTES = 4 * 1024 * 1024;
 
 export class Retention {
   readonly #node: Node;
   readonly #keptBytesMax: number;
   readonly #onFatal: (error: unknown) => void;
-  /** The limits that people have set, by log. It is undefined until they are read, which takes long if there are very many. */
+  /** The operators' retention policies, by log. They are read on first use, which is slow if there are very many. */
   #limits: Map<string, Limits> | undefined;
   #isDropping = false;
 
@@ -43,12 +52,12 @@ export class Retention {
     this.#onFatal = onFatal;
   }
 
-  /** How many logs have limits, also those that have no values yet. */
+  /** The number of logs with a retention policy, including logs that have no values yet. */
   get size(): number {
     return this.#readLimits().size;
   }
 
-  /** A command of the retention log was applied. */
+  /** Updates the cached policies, and drops an ended log, after a command of the retention log was applied. */
   onCommand(command: Uint8Array, result: Uint8Array): void {
     const { log, kept } = changeOf(command, result);
     if (kept.ended === true) this.#limits?.delete(log);
@@ -57,14 +66,15 @@ export class Retention {
     if (ended !== undefined) this.#node.ended.drop(ended);
   }
 
-  /** A copy has replaced the retention log. */
+  /** Discards the cached policies. Call this after a copy has replaced the retention log. */
   readAgain(): void {
     this.#limits = undefined;
   }
 
   /**
-   * Call it before each save, so that old entries go as fast as new ones come. The rows of a state machine hold the effect of its
-   * entries. The latest stay only for learners that are a little behind, and the largest logs give way first.
+   * Drops old entries of state machine logs, whose effects are in their rows. The latest are kept only for learners
+   * that are slightly behind, and the largest logs are cut first. Call this before each save, so that entries are
+   * dropped as fast as new ones arrive.
    */
   boundMachineLogs(): void {
     const { replica, copies, copyLimits } = this.#node;
@@ -79,19 +89,24 @@ export class Retention {
     }
   }
 
-  /** Drops all entries of a log with a state machine that this learner and those which copy from it can do without. */
+  /** Drops all entries of a state machine's log, except those that this learner or a running copy still needs. */
   dropAll(log: string): void {
     this.#keepAtOnce(log, { below: Infinity }, this.#node.copies.needed().get(log));
   }
 
-  /** Call it about once a second. */
+  /**
+   * Starts a background pass that applies the retention policies, unless one is running. Call this about once a second.
+   */
   tick(): void {
     if (this.#isDropping) return;
     this.#isDropping = true;
     this.#dropByLimits().then(() => (this.#isDropping = false), this.#onFatal);
   }
 
-  /** Only learners have sessions in these logs, so their tables are quick to load. */
+  /**
+   * Drops entries of a state machine's log without yielding. Its session table loads quickly, because only learners
+   * have sessions there.
+   */
   #keepAtOnce(log: string, limits: Limits, upTo?: number): void {
     for (const _pause of this.#keep(log, limits, upTo));
   }
@@ -119,7 +134,8 @@ export class Retention {
     }
     await this.#inBackground(certain, ([log, limits]) => this.#keep(log, limits));
     if (ends.size === 0) return;
-    // A command that is not applied here yet may have lifted a limit. So a quorum is asked first, and only what was here before may go.
+    // A command that is not applied here yet may have lifted a limit. So catch up on the retention log first, and then
+    // drop only entries that existed before that.
     const isCurrent = await barrier.linearizable(RETENTION_LOG, Infinity, BARRIER_MS).then(
       () => true,
       () => false,
@@ -140,7 +156,10 @@ export class Retention {
     return node.scheduler.run('background', 'retention', all());
   }
 
-  /** They are read once, and then each command says what it has changed. While the retention log is stopped, no limit counts. */
+  /**
+   * Returns the retention policies. They are read once, and `onCommand` keeps them current. If the retention log is
+   * stopped before that, there are none.
+   */
   #readLimits(): ReadonlyMap<string, Limits> {
     const { replica, followed } = this.#node;
     const limits = new Map<string, Limits>();
@@ -148,7 +167,8 @@ export class Retention {
     if (replica.progress(RETENTION_LOG) === undefined || followed.stopOf(RETENTION_LOG) !== undefined) return limits;
     try {
       let more = replica.view(RETENTION_LOG, hasLimits);
-      // With a key that has changed on disk, another log would lose its entries, or a tombstone would be read as a limit.
+      // Verify all rows first. With a corrupt key, the wrong log would lose its entries, or a tombstone would be read
+      // as a policy.
       if (more) replica.requireWhole(RETENTION_LOG);
       for (let after: string | undefined; more;) {
         const page = decodeJson(replica.ask(RETENTION_LOG, encodeJson({ after }))) as RetentionList;
