@@ -1,4 +1,4 @@
-/** etcd's Auth service. Passwords become hashes here, before they enter the log. */
+/** etcd's Auth service. Passwords are hashed here, before they enter the log. */
 import type { Change } from '../../../shared/kv/command.ts';
 import { ROOT } from '../../../shared/kv/users.ts';
 import { hashToken, makeToken } from './logins.ts';
@@ -26,7 +26,7 @@ export function authService(store: ServedStore): ServedService {
     const { revision } = await store.change(call, request);
     return { header: store.header(revision) };
   };
-  /** As in etcd, a password counts before a hash. */
+  /** Returns the hash to store. As in etcd, a plain password takes precedence over a given hash. */
   const hashOf = async (password: string, given: string, call: Call): Promise<string> =>
     password === '' && given !== '' ? givenHash(given) : secrets.hashPassword(password, call);
   return service(served(AuthService), {
@@ -38,7 +38,7 @@ export function authService(store: ServedStore): ServedService {
     },
     authenticate: (request, call) => authenticate(store, request, call),
     userAdd: async ({ name, password, hashedPassword: given, options }, call) => {
-      // A hash takes long, so nobody else may ask for one.
+      // Check for root before hashing, so that other callers cannot trigger that expensive work.
       await store.requireRoot(call);
       const hashedPassword = options?.noPassword === true ? '' : await hashOf(password, given, call);
       return change(call, { $case: 'userAdd', value: { name, options, hashedPassword, password: '' } });
@@ -61,7 +61,7 @@ export function authService(store: ServedStore): ServedService {
     userDelete: (value, call) => change(call, { $case: 'userDelete', value }),
     userChangePassword: async ({ name, password, hashedPassword: given }, call) => {
       await store.requireRoot(call);
-      // Without a password, as in etcd, nobody can log in.
+      // As in etcd, a user with an empty password cannot log in.
       const hashedPassword = password === '' && given === '' ? '' : await hashOf(password, given, call);
       return change(call, { $case: 'userChangePassword', value: { name, hashedPassword, password: '' } });
     },
@@ -95,7 +95,7 @@ async function authenticate(
   call: Call,
 ): Promise<AuthenticateResponse> {
   const { secrets } = store.ports;
-  // Not as the caller, who may still show an old token.
+  // Read the state directly, without the caller's permissions, because the call may still carry an expired token.
   await store.catchUp(call, 'linearizable');
   const { users } = store.node.state.live;
   if (!users.isOn) throw new Refusal('authentication is not enabled');
@@ -104,7 +104,7 @@ async function authenticate(
   const failed = new Refusal('authentication failed, invalid user ID or password');
   if (hash === undefined || !(await secrets.isPassword(password, Buffer.from(hash).toString(), call))) throw failed;
   const request = { $case: 'login', value: hashToken(token) } as const;
-  // The log refuses the login if the password has changed while it was being checked.
+  // The store refuses this login if the password has changed since `revision`, while it was being checked.
   await store.node
     .submit({ user: name, authRevision: revision, loginRevision: revision, request }, call)
     .catch((error: unknown) => {

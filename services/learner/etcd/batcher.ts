@@ -1,8 +1,8 @@
 /**
- * Gathers the requests of clients into commands. Each command costs all members a fixed price, so what comes while one is on its way
- * waits for that, and goes into the next: commands grow with the load, and under light load a lone request never waits. Only large
- * commands, and those to a slow or distant leader, follow one another without waiting. If the outcome of a command is unknown, so is
- * that of its requests (R12).
+ * Batches clients' requests into log commands, because each command has a fixed cost at every member. Requests that
+ * arrive while a command is in flight wait for it and go into the next one. So commands grow with the load, and a lone
+ * request never waits. Commands overlap only if they are large, or if the leader is slow or distant. If a command's
+ * outcome is unknown, so is that of each request in it (R12).
  */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { FairQueue } from '../../../shared/base/fair-queue.ts';
@@ -16,10 +16,13 @@ import type { Reader } from '../../../shared/kv/reader.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 import { cancelled } from './errors.ts';
 
-/** The store whose requests are gathered. */
+/** The store whose requests are batched. */
 export interface Proposing {
   readonly ports: { readonly clock: Clock; readonly soon: (callback: () => void) => void };
-  /** Proposes one command, and calls `onApplied` right after it is applied here. `operations` says how much work it holds. */
+  /**
+   * Proposes one command, and calls `onApplied` right after it is applied here. `operations` is the number of
+   * operations in it.
+   */
   propose(
     requests: readonly EncodedRequest[],
     operations: number,
@@ -29,23 +32,31 @@ export interface Proposing {
 
 export type Sender = Pick<Call, 'source' | 'isCancelled'>;
 
-/** Makes the answer to a request, before the next command can sweep what the answer needs. */
+/**
+ * Builds the response to a request. It runs right after the command is applied, before a later one can sweep the events
+ * that it needs.
+ */
 export type Answering<T> = (result: Result, reader: Reader) => T | Promise<T>;
 
 const IN_FLIGHT_MAX = 8;
-/** Requests stop waiting once they weigh this much. Each wait, for the previous command or for its clients, lasts at most this long. */
+/**
+ * The next command is sent at once when the waiting requests reach this total weight. Each wait, for the previous
+ * command or for its clients to call again, lasts at most `ms`.
+ */
 const GATHERED = { weight: LIMITS.batchBytesMax / 4, ms: 20 };
-/** A command with this many requests is a sign of load, under which larger commands are worth a short wait. */
+/**
+ * A command with at least this many requests indicates load, under which a short wait for a larger command pays off.
+ */
 const BUSY_REQUESTS = 8;
-/** As in etcd, where a header of some bytes counts too. */
+/** Maximum size of a request, the same as etcd's. As there, a few bytes of header count too. */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
-/** Each operation adds to the work of its command, so it weighs at least this many bytes. */
+/** The minimum weight of one operation, in bytes. This limits the work in a command of many tiny operations. */
 const OPERATION_BYTES = 1024;
 
 interface Pending extends EncodedRequest {
   readonly sender: Sender;
   readonly operations: number;
-  /** The room that it takes in a command. */
+  /** How many bytes the request counts towards the size limit of a command. */
   readonly weight: number;
   readonly isCleanUp: boolean;
   readonly answer: Answering<unknown>;
@@ -55,11 +66,11 @@ interface Pending extends EncodedRequest {
 
 export class Batcher {
   readonly #store: Proposing;
-  /** The clients take turns. */
+  /** The requests that wait to be sent. They are taken round robin by client. */
   readonly #waiting = new FairQueue<Pending>();
   #weight = 0;
   #inFlight = 0;
-  /** The next command is sent when this many requests wait, or at this time. */
+  /** The next command is sent when `requests` requests are waiting, or at the time `at`. */
   #due = { requests: 0, at: 0 };
   #cancelTimer: (() => void) | undefined;
   #willFlush = false;
@@ -69,13 +80,14 @@ export class Batcher {
   }
 
   /**
-   * Rejects with a Refusal, or with a SynodError that says whether the outcome is known. `growth` is the number of bytes that the
-   * request adds to the store. It exceeds the size of a request that copies values, and a command must not hold many of those.
+   * Queues a request, and resolves with the result of `answer`. Rejects with a Refusal, or with a SynodError that says
+   * whether the outcome is known. `growth` is the number of bytes that the request adds to the store. It counts as the
+   * request's weight if it is larger, as for a put that copies an existing value.
    */
   submit<T>(request: Request, sender: Sender, answer: Answering<T>, growth = 0): Promise<T> {
     const change = request.request;
     const { caller, tag, body } = encodeRequest(request);
-    // The step of an install has a limit of its own, with room for the revisions of the largest key.
+    // An install step is exempt. It has its own higher limit, so that the largest key fits together with its revisions.
     if (body.length + (tag && 4) > REQUEST_BYTES_MAX && change.$case !== 'install')
       return Promise.reject(new Refusal('request is too large'));
     const operations = change.$case === 'txn' ? Math.max(1, countOps(change.value)) : 1;
@@ -108,7 +120,8 @@ export class Batcher {
   #flushWhenDue(): void {
     const { clock, soon } = this.#store.ports;
     if (this.#maySend) {
-      // The flush comes after all that has arrived in this tick, from whatever connection.
+      // Flush at the end of this tick, so that the command includes the requests that arrive on other connections
+      // meanwhile.
       if (!this.#willFlush) soon(this.#flush);
       this.#willFlush = true;
     } else if (this.#waiting.length > 0 && this.#inFlight < IN_FLIGHT_MAX)
@@ -134,7 +147,10 @@ export class Batcher {
     this.#flushWhenDue();
   };
 
-  /** As many requests as fit into one command; the first always does. Most of those whose clients have left are dropped. */
+  /**
+   * Takes as many requests as fit into one command, and always at least one. Cancelled requests are dropped, unless
+   * they only clean up.
+   */
   #take(): Pending[] {
     const batch: Pending[] = [];
     let weight = 0;
@@ -162,7 +178,7 @@ export class Batcher {
       await this.#store.propose(batch, operations, ({ results, reader }) => {
         for (const [at, result] of results.entries()) {
           const answer = result instanceof Refusal ? result : (batch[at] as Pending).answer(result, reader);
-          // An answer may fail before `propose` returns, which would count as an unhandled rejection.
+          // The response may be rejected before `propose` returns, which would otherwise be an unhandled rejection.
           if (answer instanceof Promise) answer.catch(() => undefined);
           answers.push(answer);
         }
@@ -173,8 +189,9 @@ export class Batcher {
       for (const { reject } of batch) reject(error);
     }
     if (--this.#inFlight === 0) {
-      // Busy clients call again as soon as they have their answers. If the requests that wait left at once, the clients would split
-      // into two groups that take turns, and commands would be half as large. The wait at most doubles the time of a command.
+      // Under load, wait briefly for this command's clients, which call again as soon as they have their responses. If
+      // the queued requests were sent at once, clients would split into two alternating groups, and commands would be
+      // half as large. The wait at most doubles a command's latency.
       const expected = batch.length < BUSY_REQUESTS ? 0 : this.#waiting.length + batch.length;
       this.#gather(expected, Math.min(GATHERED.ms, clock.now() - sentAt));
     }
@@ -183,8 +200,9 @@ export class Batcher {
 }
 
 /**
- * Whether it only deletes, as to unlock, resign or revoke. A client that is ending may not wait for the answer, and others would then
- * wait until its lease ends.
+ * Whether a change only deletes, as for an unlock, a resignation or a lease revocation. Such a request is carried out
+ * even if cancelled: a client that is exiting may not wait for the response, and others would then have to wait for its
+ * lease to expire.
  */
 export function isCleanUp(change: Change): boolean {
   if (change.$case !== 'txn') return change.$case === 'deleteRange' || change.$case === 'leaseRevoke';

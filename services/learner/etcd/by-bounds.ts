@@ -1,6 +1,6 @@
 /**
- * A set whose items are found by the keys within their bounds, without a look at the others. It is an interval tree,
- * balanced as in AVL.
+ * An interval tree, balanced like an AVL tree. It finds the items (watches) whose key ranges contain a given key,
+ * without scanning the others.
  */
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { textOfBytes } from '../../../shared/base/bytes.ts';
@@ -10,26 +10,28 @@ import type { Bounds } from '../../../shared/kv/bounds.ts';
 type Side = 'left' | 'right';
 
 /**
- * Bounds, also as texts. Each change of the tree compares the bounds of other items, and 100,000 items may go in one
- * turn. Long bounds with a common beginning would make that take many seconds as bytes.
+ * A key range with its bounds also as strings, which compare much faster than bytes. Removing 100,000 items with long,
+ * similar bounds would otherwise block for many seconds.
  */
 interface Span extends Bounds {
   readonly fromText: string;
   readonly belowText: string;
 }
 
-/** No text of bytes has this character. */
+/**
+ * The upper bound of an open-ended range. It sorts above any string made of bytes, whose characters are at most 0xff.
+ */
 const ABOVE_ALL = '\u0100';
 
-/** The items with equal bounds. */
+/** A tree node, which holds all items that have the same bounds. */
 interface Node<T> {
   readonly span: Span;
-  /** With the number of their arrival. */
+  /** Maps each item to its insertion number. */
   readonly items: Map<T, number>;
   left: Tree<T>;
   right: Tree<T>;
   height: number;
-  /** The span with the greatest end in this tree. */
+  /** The span with the greatest upper bound in this subtree. */
   reach: Span;
 }
 type Tree<T> = Node<T> | undefined;
@@ -52,12 +54,12 @@ export class ByBounds<T> {
     return this.#items.has(item);
   }
 
-  /** In the order of their arrival. */
+  /** Returns all items in insertion order. */
   all(): T[] {
     return [...this.#items.keys()];
   }
 
-  /** Those whose bounds contain one of the keys, in the order of their arrival. */
+  /** Returns the items whose bounds contain at least one of the keys, in insertion order. */
   containing(keys: readonly Uint8Array[]): T[] {
     const sorted = [...keys].sort(compareBytes);
     const found: { item: T; arrival: number }[] = [];
@@ -65,7 +67,7 @@ export class ByBounds<T> {
       const key = sorted[at];
       return key !== undefined && (below === undefined || compareBytes(key, below) < 0);
     };
-    // No item of this tree contains a key before position `first`.
+    // Visits a subtree. Only the keys from `sorted[first]` on can be within its items' bounds.
     const visit = (node: Tree<T>, first: number): void => {
       if (node === undefined || !reaches(node.reach, first)) return;
       visit(node.left, first);
@@ -131,7 +133,7 @@ function measured<T>(node: Node<T>): Node<T> {
   return node;
 }
 
-/** The child on one side takes the place of its parent. */
+/** A tree rotation: the child on `side` takes the place of `node`. */
 function lifted<T>(node: Node<T>, side: Side, other: Side): Node<T> {
   const child = node[side];
   if (child === undefined) return node;

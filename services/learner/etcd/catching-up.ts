@@ -1,6 +1,7 @@
 /**
- * After its start, a learner serves a store only once it has caught up. With an empty data directory that takes long,
- * and a client that waited here would lose its leases while other learners are ready for it.
+ * After a restart, a learner serves a store only once it has caught up, which takes long with an empty data directory.
+ * This class turns clients away meanwhile, because one that waited here would lose its leases although other learners
+ * could serve it.
  */
 import { everyMs } from '../../../shared/base/every.ts';
 import { sleep } from '../../../shared/base/retry.ts';
@@ -10,22 +11,23 @@ import type { StoreNode } from './node.ts';
 export class CatchingUp {
   readonly #node: StoreNode;
   readonly #isBehindOthers: () => boolean;
-  /** A call has waited in vain, so the next ones need not. */
+  /** True once a call has waited for a round without success. Later calls are then rejected at once. */
   #isSlow = false;
 
-  /** `isBehindOthers`: whether slots of the store are missing here while another learner may have them. */
+  /** `isBehindOthers` returns whether this learner lacks slots of the store that another learner may have. */
   constructor(node: StoreNode, isBehindOthers: () => boolean) {
     this.#node = node;
     this.#isBehindOthers = isBehindOthers;
   }
 
   /**
-   * Resolves once clients should be let in: when this learner has caught up, or when no other one can serve them instead. It
-   * waits no longer than `stallMs`, because liveness probes ask the same port, and the others may be behind as well.
+   * Resolves once clients should be accepted: when this learner has caught up, or when no other learner could serve
+   * them instead. It waits at most about `stallMs`, because liveness probes use the same port, and the other learners
+   * may be behind too.
    */
   async untilUseful(): Promise<void> {
     const { clock, timing } = this.#node.ports;
-    // In this time, a learner that has just started hears the acceptors and the other learners.
+    // Two ticks are enough for a learner that has just started to connect to the acceptors and the other learners.
     const lookMs = 2 * timing.tickMs;
     const latest = clock.now() + timing.stallMs;
     do {
@@ -40,7 +42,10 @@ export class CatchingUp {
     } while (clock.now() < latest && this.#isBehindOthers());
   }
 
-  /** As `StoreNode.ready`, but rejects early, and so that clients go on at another learner. */
+  /**
+   * Like `StoreNode.ready`, but rejects early if other learners are ahead, with an error that makes clients fail over
+   * to them.
+   */
   ready(timeoutMs: number): Promise<void> {
     const { clock, timing } = this.#node.ports;
     if (this.#isSlow && this.#isBehindOthers()) return Promise.reject(behind());
@@ -56,6 +61,6 @@ export class CatchingUp {
 }
 
 function behind(): Unserved {
-  // The only words after which etcd's Go client repeats even a write, at its next endpoint.
+  // This is the only error text after which etcd's Go client retries even a write, at its next endpoint.
   return new Unserved('there is no connection available', 'this learner is catching up since its start: use another');
 }

@@ -1,4 +1,7 @@
-/** Synod's Changes service: names the keys of revisions, from the history that the store has anyway. */
+/**
+ * Synod's Changes service, which lists the keys that recent revisions changed. It reads them from the store's own
+ * history.
+ */
 import type { Access } from '../../../shared/kv/access.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
 import { copyOf, textOfBytes } from '../../../shared/base/bytes.ts';
@@ -14,9 +17,9 @@ import { History } from './history.ts';
 import { CHANGES_MAX, REVISIONS_MAX } from '../../../shared/kv/changes-limits.ts';
 import type { ServedStore } from './served-store.ts';
 
-/** As changes.proto states it. */
+/** Longer keys are truncated in responses, as documented in changes.proto. */
 const KEY_BYTES_MAX = 1_024;
-/** Rows can be read only upwards, so the newest changes are found in windows of so many revisions. */
+/** The search goes backwards in windows of this many revisions, because rows can be read only in ascending order. */
 const WINDOW = 16;
 const ONE_KEY = new Uint8Array(0);
 const OPEN_END = Uint8Array.of(0);
@@ -46,10 +49,10 @@ function* changesOf(reader: Reader, request: ChangesRequest): Steps<ChangesRespo
   return { changes: found.slice(0, limit), more: found.length > limit, ...known };
 }
 
-/** The newest first. */
+/** Returns the changes in the revisions from `first` to `last` whose keys contain `part`, newest first. */
 function* within({ state, access }: Reader, first: number, last: number, part: string): Steps<Change[]> {
   const changes: Change[] = [];
-  // The right comes first, so that not even the time of the answer depends on what a hidden key contains.
+  // Check the permission first, so that not even the response time reveals what a forbidden key contains.
   const isWanted = (key: Uint8Array, rangeEnd: Uint8Array = ONE_KEY): boolean =>
     mayRead(access, key, rangeEnd) && textOfBytes(key).includes(part);
   const add = ({ revision, key, unixMs, user }: Event, deleted: number): void => {
@@ -64,12 +67,12 @@ function* within({ state, access }: Reader, first: number, last: number, part: s
     });
   };
   for (let from = first; from <= last;) {
-    // A compaction may have come during a pause.
+    // Skip revisions that were compacted while this generator yielded.
     if ((from = Math.max(from, state.head.compacted)) > last) break;
     const { events, runs, upTo } = new History(state.live.events, from, last, CHANGES_MAX);
     for (const event of events) if (isWanted(event.key)) add(event, Number(event.version === 0));
     for (const run of runs) {
-      // A compaction during the search of the run before may have swept this one.
+      // Stop if a compaction has removed this run while the previous one was being searched.
       if (run.revision < state.head.compacted) break;
       if (isWanted(run.from, run.below ?? OPEN_END))
         add(state.live.events.require(run), run.isDeletion ? run.count : 0);
@@ -84,7 +87,10 @@ function* within({ state, access }: Reader, first: number, last: number, part: s
   return changes.reverse();
 }
 
-/** The first event of a run whose key is wanted. A deletion may have a million keys, so this pauses between pieces. */
+/**
+ * Returns the first event of a run whose key is wanted. Yields now and then, because one deletion may cover a million
+ * keys.
+ */
 function* findInRun(state: StoreState, run: Run, isWanted: (key: Uint8Array) => boolean): Steps<Event | undefined> {
   const [{ revision }, end] = [run, run.sub + run.count];
   for (let sub = run.sub; sub < end; sub += CHANGES_MAX) {

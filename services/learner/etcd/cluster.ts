@@ -13,24 +13,25 @@ import { requireUserOrOperator } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-/** Of one member. Every list of members carries them. */
+/** Maximum number of peer URLs for one member. Every member list contains all of them. */
 const URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
-/** As in etcd: a host and a port, and no path. */
+/** As in etcd, a peer URL has a host and a port, and no path. */
 const PEER_URL = /^(?:http|unix)s?:\/\/[^\s/?#]+:\d+$/;
 
-/** Makes the answer of `MemberList` from the members in the store. */
+/** Turns the members recorded in the store into the list that `MemberList` returns. */
 export type Listing = (members: Member[]) => Member[];
 
 export function clusterService(store: ServedStore, listing: Listing = (members) => members): ServedService {
-  // As in etcd, these answers name no revision.
+  // As in etcd, the headers of these responses have revision 0.
   const answer = ({ members }: StoreState): MemberListResponse => ({
     header: store.header(0),
     members: [...members.all],
   });
   const change = async (call: Call, request: Change): Promise<MemberListResponse> => {
     await store.change(call, request);
-    // Not as the caller: its token may have ended since, and that must not look like a refusal.
+    // Read the members without the caller's permissions. Its token may have expired by now, and the change must not
+    // appear to have been refused.
     try {
       return store.node.view(answer);
     } catch (error) {
@@ -39,7 +40,8 @@ export function clusterService(store: ServedStore, listing: Listing = (members) 
   };
   return service(served(ClusterService), {
     memberList: async ({ linearizable }, call) => {
-      // Synod's client chooses its learner by this call, so a doubt is enough.
+      // Refuse as soon as no quorum is connected, without the usual confirmation, because Synod's client uses this call
+      // to choose a learner.
       const why = wantsLeader(call) ? store.ports.deafness() : undefined;
       if (why !== undefined) throw noLeader(why);
       return store.look(call, linearizable ? 'linearizable' : 'serializable', ({ members }, permits) => {
@@ -59,11 +61,14 @@ export function clusterService(store: ServedStore, listing: Listing = (members) 
   });
 }
 
-/** Checked here and not in the log: what a URL is may differ between versions of Node. */
+/**
+ * Validates peer URLs before they are proposed. Doing so while applying could make learners diverge, because URL
+ * parsing varies between versions of Node.
+ */
 function readUrls(given: readonly string[]): string[] {
   const urls = given.map((url) => url.trim()).sort();
   const isValid = (url: string): boolean => PEER_URL.test(url) && URL.canParse(url);
-  // As they were given: what is trimmed off stays in memory.
+  // Check the lengths before trimming, because a trimmed string keeps the original in memory.
   const isLong = given.some((url) => url.length > URL_LENGTH_MAX);
   if (urls.length === 0 || urls.length > URLS_MAX || isLong || !urls.every(isValid))
     throw new Refusal('given member URLs are invalid');

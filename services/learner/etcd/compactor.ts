@@ -1,27 +1,33 @@
-/** Compacts a store by itself: its earlier revisions can be read for a while, and then give back their space. */
+/**
+ * Automatic compaction: a store's old revisions stay readable for a configured time or count, and are then compacted.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { ROOT } from '../../../shared/kv/users.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import type { StoreNode } from './node.ts';
 
-/** What stays readable. Undefined: no such limit. With both, a revision stays as long as one of them wants it. */
+/**
+ * How much history stays readable, by age and by number of revisions. Undefined means no such limit. With both, a
+ * revision stays until both allow its removal.
+ */
 export interface Kept {
   readonly ms: number | undefined;
   readonly revisions: number | undefined;
   /**
-   * Whether these limits still hold, if they can change. Asked before each compaction; may reject with a SynodError.
+   * Checks with a quorum that these limits are still the current ones. Called before each compaction; may reject with a
+   * SynodError.
    */
   readonly isCurrent?: () => Promise<boolean>;
 }
 
-/** A revision that the store had reached at that time of the learner's clock. */
+/** A sample of the store's revision at a time on this learner's clock. */
 export interface Seen {
   readonly at: number;
   readonly revision: number;
 }
 
-/** Roughly the most revisions that are noted, however long they are kept. */
+/** Approximate maximum number of revision samples, however long the retention period is. */
 const SEEN_MAX = 1_000;
 const STEP_MS_MIN = 1_000;
 const STEP_MS_MAX = 60_000;
@@ -30,10 +36,16 @@ export class Compactor {
   readonly #node: StoreNode;
   readonly #clock: Clock;
   readonly #kept: Kept;
-  /** The store's revisions at earlier times; the first is the newest one that is old enough, once there is one. */
+  /**
+   * Samples of the store's revision, oldest first. Of those that are older than the retention period, only the newest
+   * is kept.
+   */
   readonly #seen: Seen[];
 
-  /** `seen`: give the same array to the store's next compactor, so that new limits do not begin the wait again. */
+  /**
+   * Pass the same `samples` array to the store's next compactor, so that changing the limits does not restart the
+   * retention period.
+   */
   constructor(node: StoreNode, clock: Clock, kept: Kept, seen: Seen[]) {
     this.#node = node;
     this.#clock = clock;
@@ -41,15 +53,15 @@ export class Compactor {
     this.#seen = seen;
   }
 
-  /** Call the returned function to stop it. */
+  /** Starts compacting periodically, and returns a function that stops it. */
   start(): () => void {
     const { ms, revisions } = this.#kept;
     if (ms === undefined && revisions === undefined) return () => undefined;
     const stepMs = Math.min(STEP_MS_MAX, Math.max(STEP_MS_MIN, (ms ?? Infinity) / 10));
     return everyMs(this.#clock, stepMs, () => {
       this.#step().catch((error: unknown) => {
-        // It is tried again: the cluster may not decide now, this log may be stopped, and another learner may have been
-        // first.
+        // Ignore expected errors, because the next step tries again. There may be no quorum, the log may be stopped, or
+        // another learner may have compacted first.
         if (!(error instanceof SynodError)) throw error;
       });
     });
@@ -59,7 +71,7 @@ export class Compactor {
     const { head } = this.#node;
     const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0));
     if (wanted <= Math.max(0, head.compacted)) return;
-    // A learner that is cut off from the acceptors must not act on the revisions that it has.
+    // Catch up first, because a learner that is partitioned from the acceptors must not act on stale revisions.
     await this.#node.barrier();
     if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;

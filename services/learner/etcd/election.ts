@@ -72,9 +72,8 @@ function requireLeader(leader: LeaderKey | undefined): LeaderKey {
 }
 
 /**
- * Tells who leads an election and what the leader says, in order, whenever that changes. Of all who wait in line, only
- * the leader is watched: who is next is looked up in the store, so that an election with thousands of candidates costs
- * its observers no memory.
+ * Streams the election's leader and its value, whenever either changes. Only the leader's key is watched, and its
+ * successor is looked up in the store, so that observers need no memory for thousands of candidates.
  */
 async function observe(store: ServedStore, name: Uint8Array, stream: Stream<LeaderResponse>): Promise<void> {
   const { watches } = store.node;
@@ -89,7 +88,10 @@ async function observe(store: ServedStore, name: Uint8Array, stream: Stream<Lead
   const tell = (kv: KeyValue): void => {
     hasRoom = stream.send({ header: store.header(), kv });
   };
-  /** Resolves with the revision of the first event for which `isEnd` holds; undefined when the caller has left. */
+  /**
+   * Watches `bounds` from a revision on. Resolves with the revision of the first event for which `isEnd` holds, or with
+   * undefined if the client cancels.
+   */
   const next = (bounds: Bounds, from: number, isEnd: (event: Event) => boolean): Promise<number | undefined> =>
     new Promise((resolve, reject) => {
       const end = (revision?: number): void => {
@@ -121,12 +123,14 @@ async function observe(store: ServedStore, name: Uint8Array, stream: Stream<Lead
     });
   const isOver = (): boolean => stream.isCancelled;
   for (let at: number | undefined; ;) {
-    // Only the key comes here: this loop would keep the value for as long as it waits.
+    // Send the leader inside the callback and return only its key, so that this loop does not keep the value in memory
+    // while it waits.
     const { key, revision } = await leaderAt(store, stream, name, at).then(({ kv, ...rest }) => {
       if (kv !== undefined && !isOver()) tell(kv);
       return { key: kv?.key, ...rest };
     });
-    // Only after the first read: this learner may not have known of the permission before.
+    // Start the permission guard only after the first read has caught up. Before that, this learner may not know of the
+    // client's permission.
     if (at === undefined) guard();
     if (isOver()) return;
     if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
@@ -140,16 +144,16 @@ async function observe(store: ServedStore, name: Uint8Array, stream: Stream<Lead
   }
 }
 
-/** The leader after a revision, or now. */
+/** Returns the leader as of revision `at`, or the current one if `at` is undefined. */
 async function leaderAt(store: ServedStore, call: Call, name: Uint8Array, at?: number): ReturnType<typeof first> {
-  // This learner has had that revision, so nobody else need be asked.
+  // A past revision can be read locally, without a quorum, because this learner has already applied it.
   const past = at === undefined ? {} : { revision: BigInt(at), serializable: true };
   try {
     const { kv, revision } = await first(store, call, name, { sortOrder: Order.ASCEND, ...past });
     return { kv, revision: at ?? revision };
   } catch (error) {
     if (at === undefined || !(error instanceof Refusal) || error.code !== 'OUT_OF_RANGE') throw error;
-    // Compacted meanwhile.
+    // That revision was compacted meanwhile, so read the current leader instead.
     return leaderAt(store, call, name);
   }
 }

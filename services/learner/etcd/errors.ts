@@ -1,4 +1,7 @@
-/** Errors as etcd's clients know them: by exact texts. What ours said goes along in a trailer, for people. */
+/**
+ * Maps Synod's errors to the exact texts that etcd clients match on. The original message is sent in this trailer, for
+ * debugging.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { codeNumber, statusOf } from '../../../shared/wire/status.ts';
@@ -6,10 +9,15 @@ import type { Status } from '../../../shared/wire/status.ts';
 
 const CAUSE_TRAILER = 'synod-cause';
 
-/** Clients try again elsewhere after this one, but do not repeat what may have changed something. */
+/**
+ * etcd's timeout error. Clients then try another endpoint, but do not retry a request that may have changed something.
+ */
 const LATE = { code: codeNumber('UNAVAILABLE'), details: 'etcdserver: request timed out' };
 
-/** This learner has done nothing for the call, and another one may. `said`: the words that clients of etcd act on. */
+/**
+ * This learner has done nothing for the call, and another one may be able to serve it. `etcdText` is the message that
+ * etcd clients match on.
+ */
 export class Unserved extends SynodError {
   readonly said: string;
 
@@ -27,12 +35,15 @@ export function storeStatusOf(error: SynodError): Status {
   const status = statusOf(error);
   const known = knownAs(error);
   if (known === undefined) return status;
-  // Headers are ASCII.
+  // Replace other characters, because trailers must be printable ASCII.
   const cause = status.details.replaceAll(/[^\x20-\x7e]/g, '?');
   return { ...known, trailers: { ...status.trailers, [CAUSE_TRAILER]: cause } };
 }
 
-/** Undefined for an error that says itself what etcd would, or that no client of etcd can get. */
+/**
+ * Returns the status that etcd would give for this error. Undefined if the error already has etcd's wording, or needs
+ * no translation.
+ */
 function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefined {
   if (error instanceof Refusal) return undefined;
   if (error instanceof Unserved) return { code: LATE.code, details: error.said };
@@ -44,13 +55,15 @@ function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefine
     case 'NOT_FOUND':
       return LATE;
     case 'RESOURCE_EXHAUSTED':
-      // etcd says so only of what it has not done, and clients repeat that.
+      // etcd reports "too many requests" only for a request without effect, and clients retry it. So any other outcome
+      // becomes a timeout.
       if (error.outcome !== 'none') return LATE;
       return { code: codeNumber('RESOURCE_EXHAUSTED'), details: 'etcdserver: too many requests' };
     case 'PERMISSION_DENIED':
     case 'UNAUTHENTICATED':
     case 'OUT_OF_RANGE':
-      // Clients of etcd conclude from these that nothing was done. But a compaction may also end the answer to a change.
+      // etcd clients take these codes to mean that nothing was done. Report a timeout if a change may have happened, as
+      // when a compaction interrupts its response.
       return error.outcome === 'none' ? undefined : LATE;
     case 'DATA_LOSS':
       return { code: codeNumber('DATA_LOSS'), details: 'etcdserver: corrupt cluster' };
@@ -71,7 +84,7 @@ export function unsupported(what: string): SynodError {
   return new SynodError('UNIMPLEMENTED', what);
 }
 
-/** An error of a call that has changed something already: whatever became of the rest, the call had an effect (R15). */
+/** R15: gives an error the outcome `unknown`, for a call that failed after it had already changed something. */
 export function afterChange(error: unknown): unknown {
   return error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
 }

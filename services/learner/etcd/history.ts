@@ -7,13 +7,21 @@ import { partitionPoint } from '../../../shared/base/search.ts';
 
 /** A step ends after the revision in which its events reach this size. */
 const BYTES_MAX = 4 * 1024 * 1024;
-/** After so many comparisons of events with bounds, an index is worth its cost. */
+/**
+ * After this many comparisons of events with watch bounds, the events are sorted by key and binary search is used
+ * instead.
+ */
 const COMPARED_MAX = 10_000;
 
-/** A revision with more events than this is not read here. It is described by its runs, and each watch reads what it needs of them. */
+/**
+ * A revision with more events than this is not read here. It is represented by its runs (ranges of consecutive events),
+ * from which each watch reads what it needs.
+ */
 const REVISION_EVENTS_MAX = 1_000;
 
-/** All events of the revisions from `from` up to `upTo`, except that `runs` stand for those of `upTo` if it is large. */
+/**
+ * The events of the revisions `from` to `upTo`, inclusive. If the last revision is large, `runs` represents it instead.
+ */
 export class History {
   readonly from: number;
   readonly upTo: number;
@@ -22,13 +30,16 @@ export class History {
   #compared = 0;
   #byKey: { readonly key: Uint8Array; readonly text: string; readonly event: Event }[] | undefined;
 
-  /** Reads the revisions from `from` up to `last`, or the first of them if there are many. */
+  /**
+   * Reads the revisions `from` to `last`, but stops early, between revisions, after about `eventsMax` events or
+   * `BYTES_MAX` bytes.
+   */
   constructor(events: Events, from: number, last: number, eventsMax: number) {
     this.from = from;
     this.upTo = this.#read(events, last, eventsMax);
   }
 
-  /** In the order in which they happened. */
+  /** Returns the events whose keys are within `bounds`, in the order in which they happened. */
   within(bounds: Bounds): Event[] {
     this.#compared += this.events.length;
     if (this.#compared <= COMPARED_MAX || this.events.length === 1)
@@ -45,7 +56,7 @@ export class History {
     return found.map(({ event }) => event).sort((a, b) => a.revision - b.revision || a.sub - b.sub);
   }
 
-  /** Returns the last revision that it has read. */
+  /** Fills `events` and `runs`, and returns the last revision that they cover. */
   #read(events: Events, end: number, eventsMax: number): number {
     let [bytes, last, lastBegins] = [0, this.from, 0];
     for (const event of events.between({ revision: this.from, sub: 0 }, { revision: end + 1, sub: 0 })) {

@@ -1,6 +1,6 @@
 /**
- * What a store needs without a client asking: its clock must move so that leases end, and what was compacted must be swept. Both take
- * commands. The learners would send them one after the other, so mostly the first spares the others the work.
+ * Proposes the empty commands that a store needs when no client writes: to advance its clock so that leases expire, and
+ * to sweep (delete) compacted events. Learners wait for staggered delays, so usually only the first one has to propose.
  */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { Ticker } from '../../../shared/base/ticker.ts';
@@ -17,11 +17,20 @@ interface Store {
   propose(requests: [], operations: number): Promise<void>;
 }
 
-/** How exactly leases end, and how long a learner leaves the work to each one before it. */
+/**
+ * The interval of the check, and so the precision of lease expiry, in milliseconds. A learner also delays its commands
+ * by this much for each learner with a lower id.
+ */
 const STEP_MS = 100;
-/** The learners before this one may do no work for the store, and one that waited longer would lose time on the clock. */
+/**
+ * A learner's delay is at most this many steps. The lower ids may not be working on the store, and a longer wait would
+ * make its clock lose time.
+ */
 const RANK_MAX = 3;
-/** A command that only sweeps counts as this many operations. Writes wait behind it. */
+/**
+ * A command without requests counts as this many operations, which sets how much it sweeps. Writes have to wait behind
+ * it.
+ */
 const SWEEP_OPERATIONS = 1_000;
 
 export class Housekeeper {
@@ -29,7 +38,10 @@ export class Housekeeper {
   /** Undefined while the store cannot be read here. */
   #state: StoreState | undefined;
   #isWorking = false;
-  /** Where sweeping stands, and when this learner saw it get there. While it moves, another learner is doing the work. */
+  /**
+   * The sweep's position, and when this learner first saw it there. If the position keeps advancing, another learner is
+   * sweeping.
+   */
   #swept = { revision: 0, sub: 0, at: 0 };
   #ticker: Ticker | undefined;
 
@@ -51,14 +63,17 @@ export class Housekeeper {
     this.#ticker = undefined;
   }
 
-  /** Call it after every command, and with undefined when the log stops. */
+  /** Passes in the store's current state. Call this after every command, and with undefined when the log stops. */
   see(state: StoreState | undefined): void {
     this.#state = state;
     if (state === undefined || isAtRest(state)) return;
     this.#ticker?.wake();
   }
 
-  /** Moves the clock when a lease may be over, or before more time has passed than it can count at once; and sweeps. */
+  /**
+   * Proposes an empty command if a lease may have expired, if the clock nears the most that one command can advance it,
+   * or if compacted events remain to be swept.
+   */
   #work(hasSwept = false): void {
     const { id, ports, time } = this.#store;
     const state = this.#state;
@@ -75,10 +90,10 @@ export class Housekeeper {
     const isSweepTime = !isSwept(head) && (hasSwept || now - this.#swept.at >= delayMs);
     if (!isTickTime && !isSweepTime) return;
     this.#isWorking = true;
-    // Without a quorum both fail, and the next step tries again.
+    // Ignore failures: without a quorum both calls fail, and the next step tries again.
     void Promise.allSettled([this.#store.ready(), this.#store.propose([], SWEEP_OPERATIONS)]).then(([, { status }]) => {
       this.#isWorking = false;
-      // One sweep in each step would take minutes for a large compaction.
+      // Continue sweeping at once. With one command per step, a large compaction would take minutes.
       if (status === 'fulfilled' && isSweepTime) this.#work(true);
     });
   }

@@ -1,5 +1,6 @@
 /**
- * Synod's Install service. What must not differ between learners is settled here: the least TTL, and the hash of a password.
+ * Synod's Install service, which replaces a store's contents. Values that could differ between learners, the minimum
+ * TTL and a password's hash, are fixed here before a step is proposed.
  */
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { service } from '../../../shared/rpc/methods.ts';
@@ -17,11 +18,13 @@ import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /**
- * The largest key and value that a put can have, with their revisions. It leaves room for the command around them in a
- * slot.
+ * Maximum size of one install step. It fits the largest key and value of a put with their revisions, and leaves room
+ * for the enclosing command.
  */
 const STEP_BYTES_MAX = LIMITS.valueBytesMax - 32 * 1024;
-/** An install leaves the rest of the memory for indexes to the parts that are on their way. */
+/**
+ * An install is refused once indexes use this fraction of their memory. The rest is for the parts already in flight.
+ */
 const INDEX_PART_MAX = 0.9;
 const NO_ROOM = 'the install exceeds the quota of the store, or the disk or memory of a learner';
 
@@ -42,12 +45,15 @@ async function settled(store: ServedStore, { id, step }: InstallRequest, call: C
   if (step === undefined) throw new Refusal('the install names no step');
   if (step.$case === 'part') return { id, step: { $case: 'part', value: await admitted(store, id, step.value) } };
   if (step.$case !== 'publish') return { id, step };
-  // The last part may have filled the store, which would then refuse its first put.
+  // Check the space once more: the last part may have filled the store, which would then refuse its first put.
   await requireRoom(store, id);
   return { id, step: { $case: 'publish', value: await hashed(store, step.value, call) } };
 }
 
-/** The new state must fit into the quota by itself. Its index must also fit beside that of the state which it replaces. */
+/**
+ * Throws a Refusal unless the staged state fits into the quota by itself, and its index fits into memory beside that of
+ * the live state.
+ */
 async function requireRoom({ node, settings }: ServedStore, id: bigint): Promise<void> {
   const quota = (await settings.quotaNow?.()) ?? settings.quotaBytes;
   const { staged, live, installs } = node.state;

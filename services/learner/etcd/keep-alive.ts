@@ -1,6 +1,6 @@
 /**
- * A stream of renewals. Those that come together are one request in the log, and are answered together. They go on at
- * once, but their answers leave in the order of the requests, and so does a failure.
+ * Serves one LeaseKeepAlive stream. Renewals that arrive in the same tick become one request in the log. Requests are
+ * proposed without waiting for one another, but responses and errors are sent in the order of the requests.
  */
 import { ID_BYTES, packIds } from '../../../shared/kv/leases.ts';
 import { putVarint } from '../../../shared/machine/bytes.ts';
@@ -9,25 +9,31 @@ import { LeaseKeepAliveResponse, LeaseService } from '../../../shared/wire/gen-s
 import type { LeaseKeepAliveRequest, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Renewing, ServedStore } from './served-store.ts';
 
-/** Of one request. */
+/** Maximum number of lease ids in one request to the log. */
 const IDS_MAX = 4_096;
-/** The permit of one message covers the memory of so many ids in a list (R14). */
+/**
+ * R14: only one message in this many keeps its memory permit until the response. One permit covers that many ids in a
+ * list.
+ */
 const IDS_PER_PERMIT = 8;
 const AT_ONCE: Renewing = (renew) => renew();
 
 interface Renewed {
   readonly header: ResponseHeader;
   readonly ids: readonly bigint[];
-  /** The seconds that each lease lives again. */
+  /** The new TTL of each lease, in seconds. */
   readonly ttls: readonly number[];
 }
 
 export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
   readonly #store: ServedStore;
   readonly #stream: Stream<LeaseKeepAliveResponse>;
-  /** Those that have come in this tick. */
+  /** The lease ids received in this tick, which will be renewed together. */
   #gathered: bigint[] | undefined;
-  /** A user needs the right to each lease, and a refusal must not cost the others their renewals. */
+  /**
+   * True while authentication is on. Each lease then gets its own request, so that a denied permission does not fail
+   * the other renewals.
+   */
   #isOneByOne = true;
   #answered = Promise.resolve();
 
@@ -40,7 +46,7 @@ export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
     if (this.#gathered !== undefined && this.#gathered.length < IDS_MAX)
       return this.#gathered.push(ID) % IDS_PER_PERMIT === 1 || this.#isOneByOne ? this.#answered : undefined;
     const renewed = this.#renew((this.#gathered = [ID]));
-    // Its failure is told in its turn.
+    // Avoid an unhandled rejection. The failure is reported below, after the earlier responses.
     renewed.catch(() => undefined);
     return this.#inOrder(async () => {
       for (const each of await renewed) this.#answer(await each);
@@ -56,7 +62,8 @@ export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
   }
 
   async #renew(ids: readonly bigint[]): Promise<Promise<Renewed>[]> {
-    // A learner that has just started may be behind what it showed before. The rest of this tick's messages come first.
+    // Catch up first, because a restarted learner may be behind what it served before. The await also lets the rest of
+    // this tick's messages join `ids`.
     await this.#store.catchUp(this.#stream, 'serializable').finally(() => (this.#gathered = undefined));
     this.#isOneByOne = this.#store.node.state.live.users.isOn;
     const requests = this.#isOneByOne ? ids.map((ID) => this.#request([ID])) : [this.#request(ids)];
@@ -67,7 +74,8 @@ export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
   async #request(ids: readonly bigint[]): Promise<Renewed> {
     const store = this.#store;
     const { renewing = AT_ONCE } = store.ports;
-    // As of before the renewal: a lease that ended at revision 3 was not alive at 4.
+    // Take the header before renewing. With a later revision, the response could claim that a lease which expired at
+    // revision 3 was alive at 4.
     const header = store.header();
     const { ttls = [] } = await renewing(() => store.change(this.#stream, { $case: 'renew', value: packIds(ids) }));
     return { header, ids, ttls };
@@ -79,14 +87,17 @@ export class KeepAlive implements Listener<LeaseKeepAliveRequest> {
   }
 }
 
-/** The generated code takes longer to encode an answer than all the rest of a renewal. */
+/**
+ * The LeaseKeepAlive method with a handwritten response encoder. The generated one takes longer than all the rest of a
+ * renewal.
+ */
 export const KEEP_ALIVE = { ...LeaseService.leaseKeepAlive, responseSerialize: encodeAnswer };
 
 const TAG = { id: 0x10, ttl: 0x18 };
-/** Of both numbers with their tags. */
+/** Maximum encoded size of the fields `ID` and `TTL`, with their tags. */
 const NUMBERS_BYTES_MAX = 22;
 const id = new DataView(new ArrayBuffer(ID_BYTES));
-/** Answers that leave together have one header. */
+/** The most recently encoded header. Responses to the same batch share one header. */
 let last: { readonly header: ResponseHeader | undefined; readonly bytes: Uint8Array } | undefined;
 
 function encodeAnswer({ header, ID, TTL }: LeaseKeepAliveResponse): Buffer {
@@ -97,7 +108,7 @@ function encodeAnswer({ header, ID, TTL }: LeaseKeepAliveResponse): Buffer {
   bytes.set(last.bytes);
   id.setBigInt64(0, ID);
   let [high, low] = [id.getUint32(0), id.getUint32(4)];
-  // A field that is 0 is left out. In JSON, clients tell by the missing `TTL` that the lease has ended.
+  // Omit fields that are 0. JSON clients recognize an expired lease by the missing `TTL`.
   if (ID !== 0n) bytes[at++] = TAG.id;
   for (; high > 0; high >>>= 7) {
     bytes[at++] = low | 128;

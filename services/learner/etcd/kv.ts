@@ -30,9 +30,12 @@ import { afterChange, unsupported } from './errors.ts';
 import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 
-/** Operations in one list of a transaction, as in etcd. */
+/** Maximum number of operations in one list of a transaction, as in etcd. */
 const OPS_MAX = 128;
-/** The answers to all requests of a command are made together, so one that is longer than this is read while it is sent. */
+/**
+ * A response to a change that exceeds this many bytes is streamed from the store instead of built at once, because all
+ * responses to one command are built together.
+ */
 const CHANGE_ANSWER_BYTES = 32 * 1024;
 
 const DEFINITION = {
@@ -76,7 +79,7 @@ export function kvService(store: ServedStore): ServedService {
   });
 }
 
-/** Resolves with the encoded response. */
+/** Proposes a put, delete or transaction, and resolves with the encoded response. */
 export function changeKeys(store: ServedStore, call: Call, change: KeyChange): Promise<Buffer | Pieces> {
   return store.change(call, change, (result, reader) => {
     if (change.$case === 'put' && !change.value.prevKv) return store.encodedHeader(result.revision);
@@ -85,7 +88,7 @@ export function changeKeys(store: ServedStore, call: Call, change: KeyChange): P
       (_state, hold) => answerChange(store, change, result, reader, hold),
       reader.store,
     );
-    // The change has taken effect, so no error from here on may look like a refusal.
+    // The change has taken effect, so from here on no error may look like a refusal.
     return answered.then(
       (answer) => (answer instanceof Pieces ? new Pieces(answer.length, piecesAfterChange(answer)) : answer),
       (error: unknown) => {
@@ -133,11 +136,13 @@ function* readRange(
 
 function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<Buffer | Pieces> {
   const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
-  // As in etcd, a transaction with an inner one is linearizable.
+  // As in etcd, a transaction is serializable only if all its operations are serializable ranges. One with a nested
+  // transaction is linearizable.
   const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
   return store.read(call, consistencyOf({ serializable }), (state, access, hold) => {
     access.txn(request);
-    // Inner transactions may name no key, and still make a long answer.
+    // Require an authenticated user: nested transactions can produce a long response without naming any key that needs
+    // a permission.
     if (ops.some((op) => op?.$case === 'requestTxn')) access.identify();
     return answerReadOnly(store, state, request, hold);
   });
@@ -156,10 +161,13 @@ function* answerReadOnly(
   return answer.finish(store.encodedHeader(head.revision), yield* answer.txn(reader, branch));
 }
 
-/** The answer to a range in several messages, all of one revision. The last one has the header and the count. */
+/**
+ * Serves RangeStream: sends a range in several messages, all from one revision. The last message has the header and the
+ * count.
+ */
 async function sendRange(store: ServedStore, asked: RangeRequest, stream: Stream<Buffer>): Promise<void> {
   checkRange(asked);
-  // A target without an order sorts nothing.
+  // Ignore a sort target that comes without a sort order.
   const request = { ...asked, sortTarget: asked.sortOrder === Order.NONE ? Target.KEY : asked.sortTarget };
   if (isSorted(request)) throw unsupported('RangeStream does not support custom sort orders');
   if (hasFilters(request)) throw unsupported('RangeStream does not support revision filters');

@@ -1,6 +1,7 @@
 /**
- * Most clients of etcd want a member that knows a leader (the header `hasleader`). Once the cluster does not decide any
- * more, their streams end and their calls are refused, and they go on at another member.
+ * Implements etcd's `hasleader` header, with which most clients ask to be served only by a member that has a leader.
+ * Here that means a reachable quorum of acceptors. Without one, such streams are ended and such calls refused, so that
+ * clients move to another member.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/base/every.ts';
@@ -15,10 +16,10 @@ export class LeaderCheck {
   readonly #streams = new Set<Stream<never>>();
   #stopTimer: (() => void) | undefined;
   #isAsking = false;
-  /** The last question found no quorum. */
+  /** True if the last check found no quorum. */
   #isLeaderless = false;
 
-  /** `deafness`: why this learner hears no quorum of acceptors, if so. */
+  /** `whyNoQuorum` returns a message while this learner lacks a quorum of acceptors. */
   constructor(node: StoreNode, deafness: () => string | undefined) {
     this.#node = node;
     this.#deafness = deafness;
@@ -39,8 +40,8 @@ export class LeaderCheck {
   }
 
   /**
-   * Throws if the caller wants a leader and there is none. That no quorum is heard is not enough: it is so for a moment
-   * after every pause of this process.
+   * Throws if the call requires a leader and a check has confirmed that there is no quorum. Silent acceptors alone only
+   * trigger that check, because they seem silent for a moment after every pause of this process.
    */
   require(call: Call): void {
     if (!wantsLeader(call)) return;
@@ -50,7 +51,7 @@ export class LeaderCheck {
     else void this.#ask();
   }
 
-  /** Whether the cluster decides. It has three ticks to show that, and time in which this process did not run is not counted. */
+  /** Whether a quorum responds within three ticks. The check is repeated if it failed while this process was paused. */
   async hasLeader(): Promise<boolean> {
     const { clock, timing } = this.#node.ports;
     const patienceMs = 3 * timing.tickMs;
@@ -72,12 +73,12 @@ export class LeaderCheck {
       await this.#node.barrier(timeoutMs);
       return true;
     } catch (error) {
-      // A learner that is late or busy may still hear of everything.
+      // Only UNAVAILABLE means that there is no quorum. Other errors just show that this learner is busy or behind.
       return !(error instanceof SynodError) || error.code !== 'UNAVAILABLE';
     }
   }
 
-  /** One question serves all streams. */
+  /** Runs one check for all streams, and ends them if there is no quorum. */
   async #ask(): Promise<void> {
     if (this.#isAsking) return;
     this.#isAsking = true;

@@ -28,7 +28,8 @@ export function leaseService(store: ServedStore): ServedService {
     leaseTimeToLive: async ({ ID, keys: withKeys }, call) => {
       const found = await store.read(call, 'linearizable', function* (state, access, hold) {
         access.identify();
-        // A long request may have detached some of the keys, at a revision that nobody can see yet.
+        // Wait for a running command to finish. It may have detached some of the lease's keys, at a revision that is
+        // not visible yet.
         while (withKeys && state.isChanging) yield;
         const { leases } = state.live;
         if (withKeys) store.accessOf(call).seeLease(ID);
@@ -42,7 +43,8 @@ export function leaseService(store: ServedStore): ServedService {
       });
       const header = store.header();
       if (found === undefined) return { header, ID, TTL: -1n, grantedTTL: 0n, keys: [] };
-      // A lease may get more time than was asked for, but some of that has always gone by.
+      // Report less than the granted TTL: the deadline may include extra time, but a client expects that some has
+      // already passed.
       const leftMs = Math.min(found.deadline - node.now, found.ttl * 1_000 - 1);
       const TTL = BigInt(Math.max(0, Math.floor(leftMs / 1_000)));
       return { header, ID, TTL, grantedTTL: BigInt(found.ttl), keys: found.keys };

@@ -1,7 +1,7 @@
 /**
- * etcd's Lock service, and the line of keys that it shares with elections. Each key is made once under the name of its
- * lease, and it is the turn of the one that was made first. A key that is gone, because its lease is over or its owner
- * left, makes way for the next.
+ * etcd's Lock service, and the queue of keys that it shares with elections. Each contender creates one key (its
+ * ticket), named after its lease. The key with the lowest create revision holds the lock. When that key is deleted, by
+ * its owner or by lease expiry, the next one takes over.
  */
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { boundsOf, keyToText } from '../../../shared/kv/bounds.ts';
@@ -33,26 +33,29 @@ import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Watcher } from './watches.ts';
 
-/** A lease that the server makes for somebody who has none. Seconds; nobody renews it. */
+/** The TTL in seconds of the lease that the server grants to a caller without one. Nothing renews it. */
 const OWN_TTL = 60n;
 const NOTHING = new Uint8Array(0);
 
 export interface Ticket {
   readonly key: Uint8Array;
-  /** The revision that made the key. */
+  /** The key's create revision, which is its position in the queue. */
   readonly revision: bigint;
   readonly lease: bigint;
-  /** The key was there before this call, and says something else. Its value is not kept: the wait may be long. */
+  /**
+   * True if the key existed before this call with a different value. That value is not kept, because the wait may be
+   * long.
+   */
   readonly hasOtherValue: boolean;
 }
 
-/** All keys of a lock or an election: those that begin with `name/`. */
+/** Returns the key range of a lock or an election: all keys with the prefix `name/`. */
 export function lineOf(name: Uint8Array): { readonly from: Uint8Array; readonly below: Uint8Array } {
-  // The character after the slash.
+  // '0' is the character after '/', so it ends the prefix range.
   return { from: Buffer.concat([name, Buffer.from('/')]), below: Buffer.concat([name, Buffer.from('0')]) };
 }
 
-/** Joins the line; the same lease gets the same key again. */
+/** Joins the queue by creating the lease's key. If the key already exists, it keeps its position. */
 export async function enqueue(
   store: ServedStore,
   call: Call,
@@ -72,8 +75,8 @@ export async function enqueue(
 const PUT = { key: NOTHING, value: NOTHING, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 
 /**
- * Does this only if the key was made at this revision; 0: if it is absent; and if `other` is still there. Otherwise,
- * the answer has the key.
+ * Runs the operations `success` only if `key` has this create revision (0: it does not exist), and `other`, if given,
+ * still exists. Otherwise the response contains the key's current state.
  */
 export async function ifCreatedAt(
   store: ServedStore,
@@ -97,9 +100,11 @@ export async function ifCreatedAt(
 }
 
 /**
- * Resolves once no key is left that was made before, with whether the ticket is still the same: it goes with its lease,
- * and when another call of this lease gives up. If the caller gives up, or a read fails, the ticket is given back if
- * somebody was seen ahead; otherwise the key stays until its lease ends or somebody unlocks it.
+ * Waits until no older key is left in the queue. Resolves with whether the ticket still exists; it is deleted when its
+ * lease expires, or when another call with the same lease gives up.
+ *
+ * If the caller cancels or a read fails while another key is ahead, the ticket is deleted. Otherwise it stays until its
+ * lease expires or it is unlocked.
  */
 export async function waitUntilFirst(
   store: ServedStore,
@@ -110,7 +115,7 @@ export async function waitUntilFirst(
   let ahead: KeyValue | undefined;
   try {
     for (;;) {
-      // Without its value, which each of those who wait would keep.
+      // Find the key just ahead of the ticket. Read only the key, or every waiter would keep a value in memory.
       const which = { maxCreateRevision: ticket.revision - 1n, sortOrder: Order.DESCEND, keysOnly: true };
       const { kv: before, revision } = await first(store, call, name, which);
       ahead = before;
@@ -121,25 +126,26 @@ export async function waitUntilFirst(
   } catch (error) {
     const value = { key: ticket.key, rangeEnd: NOTHING, prevKv: false };
     const leaving = [{ request: { $case: 'requestDeleteRange', value } } as const];
-    // Only while somebody is ahead: otherwise another call of this lease may have been told that it has its turn.
+    // Delete the ticket only while another key is ahead of it. Otherwise another call with the same lease may already
+    // have been granted the lock.
     if (ahead !== undefined) void ifCreatedAt(store, outliving(call), ticket, leaving, ahead).catch(() => undefined);
     throw afterChange(error);
   }
 }
 
-/** The same client, for what is to be done even though it has left. */
+/** Returns a call with the same identity that is never cancelled, for cleanup after the client has left. */
 function outliving(call: Call): Call {
   const { caller, hasCertificate, peer, source } = call;
   const never = (): void => undefined;
   return {
     ...{ caller, hasCertificate, peer, source, timeoutMs: Infinity, isCancelled: false },
     ...{ onCancelled: never, offCancelled: never, onStopping: never },
-    // A leader may be back in time.
+    // Drop the `hasleader` requirement, because a quorum may return in time for the cleanup.
     metadata: (name) => (name === 'hasleader' ? undefined : call.metadata(name)),
   };
 }
 
-/** The key of a line that was made first, or last. */
+/** Returns the oldest key of a queue, or the one that `which` selects, together with the store's revision. */
 export async function first(
   store: ServedStore,
   call: Call,
@@ -169,12 +175,12 @@ function createdAt(store: ServedStore, call: Call, key: Uint8Array): Promise<big
   });
 }
 
-/** Resolves when the key, which was there at this revision, is deleted, or the caller has left. */
+/** Resolves when the key, which existed at `revision`, is deleted, or when the call is cancelled. */
 function deletion({ node }: ServedStore, call: Call, key: Uint8Array, revision: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       node.watches.delete(watcher);
-      // A call may wait for thousands of keys, one after the other.
+      // Remove the listener, because one call may wait for thousands of keys in turn.
       call.offCancelled(end);
       resolve();
     };
@@ -183,7 +189,7 @@ function deletion({ node }: ServedStore, call: Call, key: Uint8Array, revision: 
       wants: ({ version }) => version === 0,
       hasRoom: () => true,
       take: end,
-      // It is looked for again.
+      // If the history was compacted, just resolve: the caller reads the queue again.
       compacted: end,
       stopped: reject,
     };

@@ -19,14 +19,17 @@ export interface Login {
 
 export class Logins {
   readonly #clock: Clock;
-  /** By the hash of the token, in the order of their last use. */
+  /** The logins by the hash of their token, least recently used first. */
   readonly #logins = new Map<string, Login & { usedAt: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Notes the logins of a command that was just applied, unless it is old: a learner that catches up must not revive their tokens. */
+  /**
+   * Records the logins in a command that was just applied. Old commands are ignored, so that a learner that is catching
+   * up does not revive expired tokens.
+   */
   add({ requests, results, unixMs }: Outcome, nowUnixMs: number): void {
     if (nowUnixMs - unixMs >= TOKEN_MS) return;
     for (const [at, { request, user, loginRevision }] of requests.entries()) {
@@ -39,7 +42,10 @@ export class Logins {
     }
   }
 
-  /** Undefined for a token that is unknown here or has expired. A new password may have ended the login all the same. */
+  /**
+   * Looks up a token and extends its life. Returns undefined if it is unknown here or has expired. The caller must
+   * still check that the user's password has not changed.
+   */
   use(token: string): Login | undefined {
     const hash = hashToken(token).toBase64();
     const [login, now] = [this.#logins.get(hash), this.#clock.now()];
@@ -60,8 +66,8 @@ export function hashToken(token: string): Uint8Array {
 }
 
 /**
- * Whether a token that is unknown here may come from a login that this learner has not applied yet. The revision in it proves
- * nothing. It only spares the wait to clients that show a token from before the last change of users.
+ * Whether a token that is unknown here may come from a login that this learner has not applied yet. The revision in the
+ * token is not trusted: it only avoids a needless barrier for tokens that predate the last change of users.
  */
 export function mayBeNewer(token: string, { revision }: Users): boolean {
   return Number(token.split('.')[1]) >= revision;

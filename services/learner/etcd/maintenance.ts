@@ -1,4 +1,4 @@
-/** etcd's Maintenance service, as far as it means something here. */
+/** etcd's Maintenance service, as far as its methods apply to Synod. */
 import { Reader } from '../../../shared/kv/reader.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -15,25 +15,26 @@ import type { ServedStore } from './served-store.ts';
 import { sendSnapshot } from './snapshot.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-/** What clients look for: Kubernetes uses requests for progress from 3.5.13 on. */
+/** The etcd version reported to clients. It matters: Kubernetes uses watch progress requests only from 3.5.13 on. */
 export const ETCD_VERSION = '3.6.0';
 
 export interface StoreStatus {
   /** Shrinks the learner's file, which all its stores share. */
   readonly defragment: () => Promise<void>;
-  /** Slots of the store's log that are applied here. */
+  /** Returns the number of slots of the store's log that are applied here. */
   readonly applied: () => number;
-  /** The member that clients take for the leader while the cluster decides. */
+  /** Returns the member id that clients are shown as the leader while there is a quorum. */
   readonly leader: () => bigint;
-  /** The members that are this learner, or another one that answers. */
+  /** Returns the member ids of this learner and of the other connected ones. */
   readonly answering: () => readonly bigint[];
 }
 
 const PAGE_BYTES = 4_096;
 
 /**
- * What counts towards the quota, as in etcd. Free pages belong to no store here, and a compaction alone lowers it. In whole
- * pages, and never 0: etcdctl divides by it.
+ * Returns etcd's `dbSize`, the size that counts towards the quota. It excludes free pages, which belong to no store, so
+ * a compaction lowers it without defragmenting. It is rounded up to whole pages and is never 0, because etcdctl divides
+ * by it.
  */
 export function dbSizeOf({ live }: StoreState): number {
   return Math.max(1, Math.ceil(live.events.bytes / PAGE_BYTES)) * PAGE_BYTES;
@@ -59,8 +60,8 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
       return { header: store.header(revision), alarms: [...alarms] };
     },
     status: async (_request, call) => {
-      // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at
-      // once.
+      // Do this before the leader check, so that a learner that has just started waits for its quorum, and a caller
+      // without permission is refused at once.
       await store.look(call, 'serializable', (_state, access) => requireUserOrOperator(access, call));
       const hasLeader = await store.leader.hasLeader();
       return store.look(call, 'serializable', (state) => {
@@ -90,7 +91,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     defragment: async (_request, call) => {
       await store.requireRoot(call);
       await status.defragment().catch((error: unknown) => {
-        // As in etcd. Under its own code, an error about the disk would reach clients as "too many requests".
+        // Report UNKNOWN, as etcd does. With its own code, a full disk would reach clients as "too many requests".
         throw error instanceof SynodError ? new SynodError('UNKNOWN', error.message, 'none', error) : error;
       });
       return { header: undefined };
@@ -101,7 +102,8 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     },
     hashKv: ({ revision }, call) => hashKV(revision, call),
     snapshot: (_request, stream) => sendSnapshot(store, stream),
-    // Every learner takes writes, so this moves only the name. Tools that replace members wait for that.
+    // Every learner accepts writes, so this only changes which member is reported as the leader. Tools that replace
+    // members wait for that change.
     moveLeader: async ({ targetID }, call) => {
       await store.look(call, 'linearizable', (_state, access) => access.manage());
       if (status.leader() !== store.identity.member) throw new Refusal('not leader');

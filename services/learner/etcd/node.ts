@@ -1,4 +1,4 @@
-/** One store at this learner: its state as it is applied here, the way of changes into its log, and its reads and watches. */
+/** One store at this learner: its applied state, the path by which changes enter its log, and its reads and watches. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { clientOf } from '../../../shared/base/tenant-queue.ts';
 import type { Outcome, Result } from '../../../shared/kv/apply.ts';
@@ -22,29 +22,35 @@ import type { ReadPorts } from './reads.ts';
 import { Timekeeper } from './timekeeper.ts';
 import { Watches } from './watches.ts';
 
-/** How long a call may take whose client would wait longer. As in etcd, it is five seconds, and two for a new leader. */
+/**
+ * The longest that a call may take, in milliseconds, even if its client would wait longer. As in etcd, that is five
+ * seconds plus two for an election.
+ */
 export const CALL_MS = 7_000;
 
 export interface StoreNodePorts extends ReadPorts {
   readonly learner: { readonly replica: Replica; readonly followed: FollowedLogs; readonly waiting: Waiting };
   readonly replicated: ReplicatedLog;
-  /** Runs the callback once, after what is being handled. */
+  /** Runs the callback once, after the current event has been handled. */
   readonly soon: (callback: () => void) => void;
-  /** The time of day. */
+  /** Returns the wall clock time, in milliseconds since 1970. */
   readonly unixMs: () => number;
-  /** The ids of the other learners that answer. */
+  /** Returns the ids of the other connected learners that hold this store. */
   readonly others: () => readonly number[];
-  /** It is told the revisions of each slot, and how long the commands of this learner took. */
+  /** Records the revisions that each slot created, and how long this learner's commands took. */
   readonly tracer?: Tracer;
-  /** For the tests of users: only `advance` moves the clock of the store. */
+  /** If true, only `advance` moves the store's clock. This lets users test lease expiry without waiting. */
   readonly hasVirtualTime?: boolean;
 }
 
-/** What this learner is short of, so that its stores must not grow. */
+/** A resource that this learner is short of, so that its stores must not grow. */
 export type Shortage = 'disk' | 'memory';
 
 const THIS_LEARNER: Sender = { source: '', isCancelled: false };
-/** While something is left to sweep, a command sweeps this many events for each of its operations. So sweeps keep up with any load. */
+/**
+ * While compacted events remain, a command sweeps this many for each of its operations, so that sweeping keeps up with
+ * any write load.
+ */
 const SWEPT_PER_OPERATION = 2;
 
 export class StoreNode {
@@ -55,31 +61,31 @@ export class StoreNode {
   readonly watches: Watches;
   readonly logins: Logins;
   readonly time = new Timekeeper();
-  /** Commands of this learner that have no answer yet or have failed, and how often the log has got another leader. */
+  /** For metrics: this learner's pending and failed commands, and the changes of the log's leader. */
   readonly counts = { pending: 0, failed: 0, leaderChanges: 0 };
-  /** The store as it was last seen here, also if its log has stopped since. */
+  /** The store's last readable state. It stays set after the log has stopped. */
   known: StoreState | undefined;
-  /** Whether everything is applied here that was acknowledged before this start. */
+  /** Whether this learner has applied everything that was acknowledged before it started. */
   isCurrent = false;
   readonly #changes = new Batcher(this);
-  /** Renewals have commands of their own, or leases could end while they wait behind bulk writes. */
+  /** Lease renewals are batched separately, or leases could expire while they wait behind bulk writes. */
   readonly #renewals = new Batcher(this);
   readonly #housekeeper = new Housekeeper(this);
   readonly #usersListeners = new Set<() => void>();
   /** Undefined while the store is being loaded or converted, and once its log has stopped. */
   #state: StoreState | undefined;
-  /** It stands for the store until the log has its first command. */
+  /** An empty state that represents the store until its log has a first command. */
   #empty: StoreState | undefined;
   #isConverting = false;
-  /** What the listeners have heard of: the revision of the keys, and the state of the users. */
+  /** The store's revision, and the state of its users, when listeners were last notified. */
   #seen = { revision: 0, users: '' };
   #round = { slots: -1, readAt: -Infinity, round: 0 };
-  /** The proposer by whose ballot the last slots were learned. */
+  /** The proposer of the ballot in which the latest slots were chosen. */
   #proposer: number | undefined;
   #shortage: { readonly at: number; readonly of: Shortage | undefined } = { at: -Infinity, of: undefined };
   #unlisten: (() => void) | undefined;
 
-  /** `id` is this learner's number. */
+  /** `id` is this learner's id. */
   constructor(log: string, id: number, ports: StoreNodePorts) {
     [this.log, this.id, this.ports] = [log, id, ports];
     this.reads = new Reads(this, { ...ports, tenant: log });
@@ -112,7 +118,7 @@ export class StoreNode {
 
   // ── reading ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Throws a SynodError, with the reason, if the store cannot be read here. */
+  /** The store's current state. Throws a SynodError with the reason if the store cannot be read here. */
   get state(): StoreState {
     if (this.#state !== undefined) return this.#state;
     this.ports.learner.followed.requireUnstopped(this.log);
@@ -123,7 +129,10 @@ export class StoreNode {
     return this.#state !== undefined;
   }
 
-  /** An answer to a change needs this even if the log has stopped right after it. */
+  /**
+   * The store's last known head. It is available even if the log has stopped, because the response to the last change
+   * still needs it.
+   */
   get head(): Head {
     return (this.known ?? this.state).head;
   }
@@ -132,7 +141,7 @@ export class StoreNode {
     return this.ports.learner.followed.stopOf(this.log) !== undefined;
   }
 
-  /** Reads the store's events. If one is damaged, the log stops, and this throws a SynodError. */
+  /** Runs `read` on the store. If it finds a corrupt event, the log is stopped and this throws a SynodError. */
   view<T>(read: (state: StoreState) => T, state = this.state): T {
     try {
       return read(state);
@@ -141,14 +150,17 @@ export class StoreNode {
     }
   }
 
-  /** Resolves once every change is applied here that was answered anywhere before the call (R13). */
+  /** R13: resolves once this learner has applied every change that was acknowledged anywhere before the call. */
   async barrier(timeoutMs = CALL_MS): Promise<void> {
     await this.ports.replicated.barrier(Math.min(timeoutMs, CALL_MS));
     if (this.#state === undefined) await this.#untilReadable(Math.min(timeoutMs, CALL_MS));
     this.isCurrent = true;
   }
 
-  /** Resolves once this learner shows nothing that is older than what it showed before its start. */
+  /**
+   * Resolves once this learner has caught up since it started, so that it serves nothing older than it did before the
+   * restart.
+   */
   async ready(timeoutMs = CALL_MS): Promise<void> {
     if (!this.isCurrent) await this.barrier(timeoutMs);
   }
@@ -173,18 +185,24 @@ export class StoreNode {
     }).finally(leave);
   }
 
-  /** Calls `listener` when users, roles or permissions have changed, before any watch gets a later event. Returns how to end this. */
+  /**
+   * Calls `listener` when users, roles or permissions have changed, before any watch gets a later event. Returns a
+   * function that unsubscribes.
+   */
   onUsers(listener: () => void): () => void {
     this.#usersListeners.add(listener);
     return () => void this.#usersListeners.delete(listener);
   }
 
-  /** Milliseconds on the clock of the store, with what it has not counted yet. */
+  /** The store's clock in milliseconds, plus the time that has passed since a command last advanced it. */
   get now(): number {
     return this.head.clock + this.time.elapsed(this.ports.clock.now());
   }
 
-  /** The system is asked only now and then. Half of the memory for indexes is kept for an install or a copy. */
+  /**
+   * The resource that is running out, if any, cached for one heartbeat. Index memory counts as short at half its limit,
+   * because an install or a copy needs the other half.
+   */
   get shortage(): Shortage | undefined {
     const { clock, timing, learner } = this.ports;
     const at = clock.now();
@@ -197,7 +215,9 @@ export class StoreNode {
 
   // ── writing ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
+  /**
+   * Queues a request for the log. Rejects with a Refusal, or with a SynodError that says whether the outcome is known.
+   */
   submit<T = Result>(
     request: Request,
     sender = THIS_LEARNER,
@@ -207,7 +227,10 @@ export class StoreNode {
     return (request.request.$case === 'renew' ? this.#renewals : this.#changes).submit(request, sender, answer, growth);
   }
 
-  /** Proposes one command. Even without requests it moves the clock, by the time that this learner has measured or by `advance`. */
+  /**
+   * Proposes one command. Even without requests, it advances the store's clock by the time that this learner has
+   * measured, or by `advance` if given.
+   */
   async propose(
     requests: readonly EncodedRequest[],
     operations: number,
@@ -223,7 +246,8 @@ export class StoreNode {
     const command = encodeCommand({ ...times, round: BigInt(this.#latestRound()), sweep }, requests);
     this.counts.pending++;
     try {
-      // It takes seconds to delete a million keys, and the commands behind such a deletion wait for that.
+      // Allow a chosen command more time while a long one is being applied: deleting a million keys takes seconds, and
+      // later commands wait behind it.
       const deadline = { timeoutMs: CALL_MS, longMs: timing.idleMs };
       const { slot, result } = await replicated.execute(command, deadline, (outcome) =>
         onApplied?.(outcome as Outcome),
@@ -242,18 +266,24 @@ export class StoreNode {
     }
   }
 
-  /** Moves the clock by `ms` milliseconds of virtual time, and resolves once the leases that are over have ended. One call at a time. */
+  /**
+   * Advances the clock by `ms` milliseconds of virtual time, and resolves once the expired leases are revoked. Calls
+   * must not overlap.
+   */
   async advance(ms: number): Promise<void> {
     await this.barrier();
     const end = this.head.clock + ms;
-    // Without leases the clock means nothing.
+    // Stop once no lease is left, because only leases depend on the clock.
     while (this.state.live.leases.nextDeadline < Infinity && this.head.clock < end)
       await this.propose([], 0, undefined, { clock: this.head.clock, elapsedMs: end - this.head.clock });
   }
 
   // ── following the log ──────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Call it after every command: a compaction may follow at once, and synced watches must have had everything by then. */
+  /**
+   * Updates logins, watches and the trace after a command. Call this after every command, because the next may be a
+   * compaction, and synced watches must have received all earlier events by then.
+   */
   applied(slot: number, outcome: Outcome): void {
     const { revision: before } = this.#seen;
     this.logins.add(outcome, this.ports.unixMs());
@@ -266,25 +296,26 @@ export class StoreNode {
     if (tracer.isOn) tracer.record({ kind: 'revision', log, first: slot, count: 1, number: revision, revisions });
   }
 
-  /** Slots of the log were learned by a ballot of this proposer. */
+  /** Counts a leader change if the latest slots were chosen in the ballot of a different proposer. */
   learnedFrom(proposer: number): void {
-    // What a start learns first is history.
+    // Do not count the leader changes in old slots that are learned while catching up.
     if (this.isCurrent && proposer !== (this.#proposer ?? proposer)) this.counts.leaderChanges++;
     this.#proposer = proposer;
   }
 
   #look(): void {
     const state = this.#findState();
-    // A copy that has replaced the store may end a moment before what readers have seen of an unfinished command.
+    // If a copy has replaced the state, require a new barrier. The copy may end just before changes that readers have
+    // already seen from an unfinished command.
     if (state !== this.#state && (state === undefined || this.#state !== this.#empty)) this.isCurrent = false;
     this.#state = state;
     this.#housekeeper.see(state);
     if (state === undefined) return this.watches.stop();
     const { head, live } = (this.known = state);
-    // A timekeeper that has seen nothing counts nothing.
+    // With virtual time, never update the timekeeper, so that it reports no elapsed time.
     if (this.ports.hasVirtualTime !== true) this.time.see(head, this.ports.clock.now());
     const before = this.#seen;
-    // The revision of users does not rise when login is switched on.
+    // Include whether authentication is on, because enabling it does not raise the users' revision.
     this.#seen = { revision: head.revision, users: live.users.isOn ? `${live.users.revision}` : '' };
     if (this.#seen.users !== before.users) for (const listener of this.#usersListeners) listener();
     this.watches.advance();
@@ -298,7 +329,10 @@ export class StoreNode {
     return (this.#empty ??= replica.emptyStore());
   }
 
-  /** Any command converts a store that an earlier release has written. */
+  /**
+   * Waits until the store is readable. For a store in an earlier release's layout, this proposes an empty command,
+   * which converts it.
+   */
   async #untilReadable(timeoutMs: number): Promise<void> {
     if (this.ports.learner.replica.hasOldStore(this.log) && !this.#isConverting) {
       this.#isConverting = true;
@@ -310,7 +344,7 @@ export class StoreNode {
     this.view(() => undefined);
   }
 
-  /** The greatest round of the ballots by which the log was learned. */
+  /** Returns the highest ballot round seen in the log's latest slots, which clients see as the Raft term. */
   #latestRound(): number {
     const { learner, clock, timing } = this.ports;
     const now = clock.now();

@@ -1,4 +1,4 @@
-/** This learner among the members of a store. Clients find the other members by that list. */
+/** Maintains this learner's entry in a store's member list, from which clients discover their endpoints. */
 import type { Change } from '../../../shared/kv/command.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { isStarted } from '../../../shared/kv/members.ts';
@@ -10,10 +10,13 @@ export class OwnMember {
   readonly #learner: number;
   readonly #usualId: (learner: number) => bigint;
   readonly #log: Log;
-  /** Since this start. One that was removed stays away. */
+  /**
+   * Whether this learner has been in the list since it started. Once removed, it does not add itself again until it
+   * restarts.
+   */
   #state: 'new' | 'listed' | 'removed' = 'new';
 
-  /** `usualId`: of a learner that has entered itself. */
+  /** `defaultId` returns the member id that a learner uses when it adds itself to the list. */
   constructor(store: ServedStore, learner: number, usualId: (learner: number) => bigint, log: Log) {
     this.#store = store;
     this.#learner = learner;
@@ -21,13 +24,19 @@ export class OwnMember {
     this.#log = log;
   }
 
-  /** The ids of those of these learners that are in the list. One that was taken over keeps the id that its operator was told. */
+  /**
+   * Returns the member ids of those of these learners that are in the list. A learner that took over a member from
+   * `member add` keeps that member's id.
+   */
   idsOf(learners: readonly number[]): bigint[] {
     const members = this.#store.node.state.members.all;
     return learners.toSorted((a, b) => a - b).flatMap((learner) => this.#find(members, learner)?.ID ?? []);
   }
 
-  /** Which of these learners clients take for the leader: the one that `MoveLeader` has named, or else the first. */
+  /**
+   * Returns the member id to report as the leader: the target of `MoveLeader` if it is among these learners, and
+   * otherwise the first of them.
+   */
   leaderAmong(learners: readonly number[]): bigint {
     const ids = this.idsOf(learners);
     const named = this.#store.node.state.members.namedLeader;
@@ -35,8 +44,8 @@ export class OwnMember {
   }
 
   /**
-   * The list for clients. This learner is in it, at its present URL, before it has entered that: clients that take
-   * their addresses from it must get one.
+   * Returns the member list for clients, with this learner at its current URL even before that is recorded in the
+   * store. Clients that take their endpoints from the list must find at least one.
    */
   withSelf(members: Member[], url: string | undefined): Member[] {
     if (url === undefined) return members;
@@ -48,13 +57,13 @@ export class OwnMember {
     return members.map((each) => (each === added ? { ...added, name: own.name, clientURLs: own.clientURLs } : each));
   }
 
-  /** Brings the list up to date, where clients reach this learner at `url`. One call at a time. */
+  /** Records `url` as this learner's address in the member list, if necessary. Calls must not overlap. */
   async publish(url: string): Promise<void> {
     const { node } = this.#store;
     await node.ready();
     const next = (): Change | undefined => this.#next(node.state.members.all, url);
     if (next() === undefined) return;
-    // An operator may have changed the list a moment ago.
+    // Catch up and decide again, because an operator may have changed the list a moment ago.
     await node.barrier();
     const request = next();
     if (request === undefined) return;
@@ -68,7 +77,7 @@ export class OwnMember {
     this.#note(own);
     if (own !== undefined) {
       if (own.clientURLs[0] === url) return undefined;
-      // Those that an operator gave stay.
+      // Keep peer URLs that an operator has set. Otherwise they follow the client URLs.
       const peerURLs = own.peerURLs.join() === own.clientURLs.join() ? clientURLs : own.peerURLs;
       return { $case: 'publish', value: { ...own, peerURLs, clientURLs } };
     }
@@ -104,15 +113,15 @@ export function nameOf(learner: number): string {
   return `learner-${learner}`;
 }
 
-/** The reverse of `nameOf`; undefined for a member that no learner has taken over. */
+/** Parses the learner id from a member's name. Returns undefined for a member that no learner has taken over. */
 export function learnerNamed(name: string): number | undefined {
   const [, id] = /^learner-(\d+)$/.exec(name) ?? [];
   return id === undefined ? undefined : Number(id);
 }
 
 /**
- * The unstarted member with this URL, or else one on its host: operators of etcd give another port for peers than for
- * clients.
+ * Finds the member that `member add` created for this URL and that has not started yet. One on the same host matches
+ * too, because etcd operators give a different port for peers than for clients.
  */
 function addedFor(members: readonly Member[], url: string): Member | undefined {
   const host = hostOf(url);
@@ -124,8 +133,8 @@ function addedFor(members: readonly Member[], url: string): Member | undefined {
 }
 
 /**
- * Only IPv6 addresses go through `URL`. A name can keep that busy for half a millisecond, and clients may add
- * thousands.
+ * Extracts the host from a URL. Only IPv6 addresses go through `URL`, because parsing a host name can take half a
+ * millisecond, and clients may add thousands.
  */
 function hostOf(url: string): string {
   const authority = url.slice(Math.max(url.indexOf('//') + 2, url.lastIndexOf('@') + 1));

@@ -1,6 +1,6 @@
 /**
- * Who may have a whole store with its password hashes, and who may replace it. Unlike etcd's calls, these are not open
- * while login is off.
+ * Decides who may export a store with its password hashes, and who may replace it. Unlike etcd's own calls, these are
+ * restricted even while authentication is off.
  */
 import type { Access } from '../../../shared/kv/access.ts';
 import { ROOT } from '../../../shared/kv/users.ts';
@@ -10,8 +10,8 @@ import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /**
- * Whether the caller has proved that it is root or an operator. While login is on, it throws a Refusal for anybody
- * else. While it is off, only a credential proves anything: one of the cluster, or root's certificate from `etcd.ca`.
+ * Whether the caller has proved that it is root or an operator. While authentication is on, this throws a Refusal for
+ * anyone else. While it is off, only a credential counts: one of the cluster, or root's certificate from `etcd.ca`.
  */
 export function isPrivileged(store: ServedStore, call: Call): boolean {
   if (isOperator(call)) return true;
@@ -21,7 +21,8 @@ export function isPrivileged(store: ServedStore, call: Call): boolean {
 }
 
 /**
- * For what tells which store this is. An operator needs that before it saves or replaces one, and need not be a user.
+ * Guards the calls that identify a store, such as Status. Operators need them before they save or replace a store, and
+ * need not be among its users.
  */
 export function requireUserOrOperator(access: Access, call: Call): void {
   if (!isOperator(call)) access.identify();

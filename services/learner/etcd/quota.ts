@@ -1,4 +1,7 @@
-/** Raises the alarm NOSPACE, which ends all growth, before a store outgrows its quota, or the disk or memory of this learner. */
+/**
+ * Raises the alarm NOSPACE, which blocks all writes that add data, before a store outgrows its quota or this learner's
+ * disk or memory.
+ */
 import { keyToText } from '../../../shared/kv/bounds.ts';
 import type { Change } from '../../../shared/kv/command.ts';
 import type { StoreState } from '../../../shared/kv/state.ts';
@@ -6,11 +9,14 @@ import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Shortage, StoreNode } from './node.ts';
 
 export interface QuotaSettings {
-  /** Bytes of keys and values; above it, nothing more is taken. */
+  /** Maximum bytes of keys and values. */
   readonly quotaBytes: number;
-  /** The quota as a quorum has it, where people can change it: this learner may be behind. */
+  /**
+   * Reads the current quota with a linearizable read, because an operator may have changed it while this learner is
+   * behind.
+   */
   readonly quotaNow?: () => Promise<number>;
-  /** Told before this learner raises the alarm. */
+  /** Called just before this learner raises the alarm. */
   readonly onNoSpace?: (cause: 'quota' | Shortage) => void;
 }
 
@@ -20,7 +26,7 @@ interface Store {
   readonly identity: { readonly member: bigint };
 }
 
-/** What etcd counts for a lease. */
+/** The bytes that a lease counts towards the quota, as in etcd. */
 const LEASE_BYTES = 64;
 
 export class Quota {
@@ -31,7 +37,10 @@ export class Quota {
     this.#store = store;
   }
 
-  /** Whether the store would reach its quota with this many more bytes, or this learner has room for little more than deletions. */
+  /**
+   * Whether the alarm is off but must be raised: `growth` more bytes would reach the quota, or this learner is short of
+   * disk or memory.
+   */
   needsAlarm(growth: number, quota = this.#store.settings.quotaBytes): boolean {
     const { state, shortage } = this.#store.node;
     return !state.members.isFull && (state.live.events.bytes + growth >= quota || shortage !== undefined);
@@ -40,9 +49,9 @@ export class Quota {
   /** Raises the alarm, if it is still needed. */
   async raiseAlarm(growth: number): Promise<void> {
     const { node, settings, identity } = this.#store;
-    // The alarm counts at all learners, so it must not go by an earlier quota.
+    // Check again with the current quota, because the alarm affects all learners and must not rest on a stale one.
     if (!this.needsAlarm(growth, await settings.quotaNow?.())) return;
-    // One command is enough for all who wait.
+    // Concurrent callers share one command.
     if (this.#alarm === undefined) settings.onNoSpace?.(node.shortage ?? 'quota');
     this.#alarm ??= node.submit({ request: { $case: 'noSpace', value: identity.member } }).finally(() => {
       this.#alarm = undefined;
@@ -52,15 +61,15 @@ export class Quota {
 }
 
 /**
- * Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do
- * inner transactions.
+ * Returns the bytes by which a request enlarges the store. As in etcd, replaced values are not subtracted. Unlike in
+ * etcd, nested transactions count.
  */
 export function growthBy(state: StoreState, request: Change | RequestOp['request']): number {
   switch (request?.$case) {
     case 'put':
     case 'requestPut': {
       const { key, value, ignoreValue } = request.value;
-      // The new revision has a copy of the value.
+      // With `ignoreValue`, the new revision stores a copy of the current value.
       const size = ignoreValue ? state.live.newest(keyToText(key))?.size : value.length;
       return key.length + (size ?? 0);
     }

@@ -1,6 +1,7 @@
 /**
- * Runs the reads of one store. Most end in their first steps. A longer one goes on in the scheduler, and sees one revision all the
- * same, because it reads the history (`shared/kv/reader.ts`). A long answer is read while its client takes it.
+ * Runs the reads of one store. Most finish within their first few steps. A longer one continues on the scheduler and
+ * still sees a single revision, because it reads from the history (`shared/kv/reader.ts`). A long response is produced
+ * only as fast as its client receives it.
  */
 import { answerWhenItFits } from '../../../shared/base/answers.ts';
 import type { Budget, Permit } from '../../../shared/base/budget.ts';
@@ -22,9 +23,9 @@ export interface ReadPorts {
   readonly clock: Clock;
   readonly timing: Timing;
   readonly scheduler: Scheduler;
-  /** For the keys that reads hold: to sort them, or in lists of leases. */
+  /** The memory budget for responses. It also covers the keys that a read holds in order to sort or list them. */
   readonly answers: Budget;
-  /** The tenant for which reads wait. */
+  /** The tenant under which the scheduler accounts these reads. */
   readonly tenant?: string;
 }
 
@@ -35,14 +36,14 @@ interface Store {
 
 export type Work<T> = (state: StoreState, hold: Hold) => Steps<T>;
 
-/** What a handler returns for the result of a read. */
+/** The type that a handler returns for a read's result: a long response becomes a stream of pieces. */
 export type Sendable<T> = T extends LongAnswer ? Pieces : T;
 
-/** A read takes this many steps at once, before it goes to the scheduler. */
+/** A read runs this many steps synchronously before it moves to the scheduler. */
 const FIRST_STEPS = 3;
-/** What a key takes of the heap while a read holds it, beside its bytes. */
+/** Bytes of heap that a read needs for each key that it holds, in addition to the key itself. */
 const HELD_KEY_BYTES = 256;
-/** A read takes permits for what it holds in steps of this size, and needs none for the first. */
+/** A read takes memory permits in units of this size. Its first unit needs no permit. */
 const HELD_STEP_BYTES = 1024 * 1024;
 
 export class Reads {
@@ -55,7 +56,7 @@ export class Reads {
     this.#ports = ports;
   }
 
-  /** Begins once the scheduler has time, and answers have room. */
+  /** Runs a read, starting once the scheduler has time and there is memory for responses. */
   run<T>(call: Call, work: Work<T>): Promise<Sendable<T>> {
     const { scheduler, answers } = this.#ports;
     if (scheduler.hasTime('client') && !answers.isFull) return this.runNow(call, work);
@@ -64,7 +65,10 @@ export class Reads {
     );
   }
 
-  /** Takes the first steps before it returns. `state` is given by a caller that reads in the middle of applying. */
+  /**
+   * Runs a read, taking its first steps synchronously. A caller that reads while a command is being applied passes that
+   * command's `state`.
+   */
   async runNow<T>(call: Call, work: Work<T>, state = this.#store.state): Promise<Sendable<T>> {
     const read = this.open(call, state);
     let isSending = false;
@@ -75,7 +79,7 @@ export class Reads {
       const value = step.done === true ? step.value : (await read.next(steps as Iterator<undefined, T>)).value;
       if (!(value instanceof LongAnswer)) return value as Sendable<T>;
       isSending = true;
-      // The server may never ask for the pieces.
+      // Close the read when the call ends, because the server may never iterate over the pieces.
       call.onCancelled(() => read.close());
       return new Pieces(value.length, read.all(value.pieces)) as Sendable<T>;
     } finally {
@@ -83,7 +87,7 @@ export class Reads {
     }
   }
 
-  /** For a read that sends a stream. Close it in any case. */
+  /** Opens a read whose results the caller streams itself. The caller must always close it. */
   open(call: Call, state = this.#store.state): Read {
     const check = <T>(step: () => T): T => {
       if (this.#isClosed) throw new SynodError('UNAVAILABLE', 'the store is no longer served here');
@@ -97,7 +101,7 @@ export class Reads {
   }
 }
 
-/** One read, with the memory that it holds. */
+/** One running read, and the memory permits that it holds. */
 export class Read {
   readonly #call: Call;
   readonly #ports: ReadPorts;
@@ -127,7 +131,7 @@ export class Read {
     return this.#check(() => steps.next());
   }
 
-  /** Works in the scheduler until `items` yields something other than undefined, or ends. */
+  /** Runs `items` on the scheduler until it yields a value other than undefined, or ends. */
   async next<Item, T>(items: Iterator<Item | undefined, T>): Promise<IteratorResult<Item & {}, T>> {
     const { scheduler, clock, timing, tenant } = this.#ports;
     this.#cancelIdle?.();
@@ -147,7 +151,7 @@ export class Read {
     }
   }
 
-  /** Work that is still under way rejects with `why`. */
+  /** Releases the read's memory. If `why` is given, any work still in progress rejects with it. */
   close(why?: SynodError): void {
     this.#whyClosed ??= why;
     this.#cancelIdle?.();

@@ -1,4 +1,4 @@
-/** The hashes of passwords, and random ids. */
+/** Password hashing and random ids. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { BCRYPT_COST, BCRYPT_COSTS, isUsableBcrypt, PASSWORD_BYTES_MAX } from '../../../shared/kv/passwords.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
@@ -11,15 +11,18 @@ export interface Cryptography {
   /** SHA-256. */
   readonly newHash: () => Hash;
   readonly scrypt: (password: string, salt: Buffer, length: number) => Promise<Buffer>;
-  /** A hash with a new salt, in the form `$2a$`. */
+  /** Hashes a password with a new salt, in the `$2a$` format. */
   readonly bcrypt: (password: Buffer, cost: number) => Promise<string>;
   readonly matchesBcrypt: (password: Buffer, hash: string) => Promise<boolean>;
-  /** In constant time. Both have the same length. */
+  /** Compares two arrays of the same length in constant time. */
   readonly isEqual: (a: Uint8Array, b: Uint8Array) => boolean;
 }
 
 const HASH_BYTES = 32;
-/** Hashes of passwords at a time, each some 50 ms of a core. The threads that make them also write to disk. */
+/**
+ * Maximum number of concurrent password hashes. Each takes about 50 ms in Node's thread pool, which disk writes need
+ * too.
+ */
 const HASHING_MAX = 3;
 
 export class Secrets {
@@ -30,12 +33,12 @@ export class Secrets {
     this.cryptography = cryptography;
   }
 
-  /** Of a lease or a member: positive, and not 0, which stands for none. */
+  /** Returns a random positive id for a lease or a member. It is never 0, which means "none". */
   newId(): bigint {
     return (this.cryptography.randomBytes(8).readBigUInt64BE() >> 1n) | 1n;
   }
 
-  /** What the store keeps of a password. As in etcd, one that bcrypt would cut short is refused. */
+  /** Returns the hash to store for a password. As in etcd, a password that bcrypt would truncate is refused. */
   async hashPassword(password: string, call: Call): Promise<string> {
     const bytes = Buffer.from(password);
     if (bytes.length > PASSWORD_BYTES_MAX)
@@ -45,9 +48,9 @@ export class Secrets {
 
   async isPassword(given: string, kept: string, call: Call): Promise<boolean> {
     if (isUsableBcrypt(kept)) {
-      // Older versions of etcd took longer passwords, and hashed their beginning.
+      // Truncate the password: older versions of etcd accepted longer ones, and hashed only their beginning.
       const bytes = Buffer.from(given).subarray(0, PASSWORD_BYTES_MAX);
-      // To etcd, the letter of the version makes no difference.
+      // Normalize the prefix to `$2a`, because etcd ignores bcrypt's version letter.
       return this.#inTurn(call, () => this.cryptography.matchesBcrypt(bytes, `$2a${kept.slice(3)}`));
     }
     const [kind, salt = '', hash = ''] = kept.split('.');
@@ -72,7 +75,7 @@ export class Secrets {
   }
 }
 
-/** What the store keeps of a request's `hashedPassword`, which etcd defines as a hash of bcrypt in base64. */
+/** Decodes and validates a request's `hashedPassword`, which etcd defines as a bcrypt hash in base64. */
 export function givenHash(hashedPassword: string): string {
   const hash = Buffer.from(hashedPassword, 'base64').toString();
   if (isUsableBcrypt(hash)) return hash;

@@ -1,8 +1,8 @@
 import { FairQueue } from '../../../shared/base/fair-queue.ts';
 
 /**
- * For what is limited in number and not in bytes, such as readers of LMDB and threads. Waiting clients are served round
- * robin.
+ * A counting semaphore, for resources that are limited by number instead of bytes, such as threads. Waiting clients are
+ * served round robin.
  */
 export class Semaphore {
   readonly #waiting = new FairQueue<() => void>();

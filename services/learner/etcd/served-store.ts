@@ -1,4 +1,7 @@
-/** A store as its clients see it: who they are, what they may do, and the header of every answer. */
+/**
+ * The layer between etcd's services and a store: it authenticates callers, checks permissions and limits, and builds
+ * response headers.
+ */
 import type { Budget } from '../../../shared/base/budget.ts';
 import { Access, ANONYMOUS } from '../../../shared/kv/access.ts';
 import type { Caller } from '../../../shared/kv/access.ts';
@@ -29,35 +32,35 @@ import { Traffic } from './traffic.ts';
 
 export interface StoreSettings extends QuotaSettings {
   /**
-   * Told before this learner proposes a change of the store's members, users or roles. `user` is empty while users are
-   * switched off.
+   * Called before this learner proposes a change to the store's members, users or roles. `user` is empty while
+   * authentication is off.
    */
   readonly onManaging?: (change: Change['$case'], user: string, call: Call) => void;
-  /** The shortest time that a lease lives. Seconds. */
+  /** The minimum TTL of a lease, in seconds. */
   readonly ttlMin: number;
-  /** How often a watch hears that nothing has happened, if it wants that. Milliseconds. */
+  /** The interval of progress notifications for idle watches that request them, in milliseconds. */
   readonly progressMs: number;
-  /** The most writes a second at this learner. Default: no limit. */
+  /** Maximum writes per second at this learner. Default: no limit. */
   readonly rate?: number | undefined;
-  /** The user who gets the role root whenever login is found switched off. Default: login may be off. */
+  /** If set, authentication is always on: whenever it is found off, it is enabled with this user in the role root. */
   readonly owner?: string | undefined;
 }
 
 /** What all stores of a learner share. */
 export interface ServedPorts {
-  /** Why this learner hears no quorum of acceptors, if so. */
+  /** Returns a message if this learner lacks a quorum of acceptors, and otherwise undefined. */
   readonly deafness: () => string | undefined;
   /** Whether slots of this log are missing here while another learner may have them. */
   readonly isBehindOthers: (log: string) => boolean;
   readonly secrets: Secrets;
-  /** For the watches themselves, which outlive the requests that created them. */
+  /** The memory budget for open watches, which outlive the requests that created them. */
   readonly watchMemory: Budget;
-  /** Default: at once. */
+  /** Wraps each lease renewal. By default, renewals run at once. */
   readonly renewing?: Renewing | undefined;
 }
 
 export interface Identity {
-  /** This learner, and the cluster, as etcd's clients know them. */
+  /** The ids by which etcd clients know this learner and the cluster. */
   readonly member: bigint;
   readonly cluster: bigint;
 }
@@ -65,22 +68,26 @@ export interface Identity {
 /** Runs a renewal of leases, at once or later. */
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
 
-/** A linearizable read sees every change that was answered before it (R13). For a serializable one, this learner may be behind. */
+/**
+ * A linearizable read sees every change that was acknowledged before it (R13). A serializable read may return stale
+ * data.
+ */
 export type Consistency = 'linearizable' | 'serializable';
 
-/** The `range_end` for all keys from one on. */
+/** The `range_end` that selects all keys from the given key on. */
 const OPEN_END = Uint8Array.of(0);
-/** The tags of a response's header, and of the revision in it. */
+/** The protobuf tags of a response's `header` field, and of the `revision` field within it. */
 const TAG = { header: 0x0a, revision: 0x18 };
 /**
- * For these changes, the rights at this learner are good enough, however old. The log refuses a change of keys that earlier rights
- * allowed, and a lease that is granted or renewed takes nothing from anybody. All other changes need the present rights, and take
- * their login into the log, because it may end while they are on their way.
+ * The changes for which this learner's possibly stale permissions are good enough. Applying a key change refuses it if
+ * the permissions have changed since, and granting or renewing a lease harms nobody. All other changes are checked
+ * against the current permissions, and carry their login into the log, because it may be revoked while they are in
+ * flight.
  */
 const CHECKED_LOCALLY: ReadonlySet<Change['$case']> = new Set(['put', 'deleteRange', 'txn', 'leaseGrant', 'renew']);
-/** The changes that count as writes. A renewal is never refused for the rate, because a lease would end. */
+/** The changes that count towards the write rate. Renewals are exempt, because refusing one could expire a lease. */
 const WRITES: ReadonlySet<Change['$case']> = new Set(['put', 'deleteRange', 'txn', 'leaseGrant']);
-/** The kinds of changes of members, users and roles. */
+/** Matches the kinds of changes that concern members, users and roles. */
 const MANAGING = /^(?:member|moveLeader|auth|user|role)/;
 
 export class ServedStore {
@@ -88,14 +95,19 @@ export class ServedStore {
   readonly ports: ServedPorts;
   readonly leader: LeaderCheck;
   readonly traffic: Traffic;
-  /** It changes when this learner takes over a member that an operator has added. */
+  /**
+   * The ids in response headers. The member id changes if this learner takes over a member that an operator has added.
+   */
   identity: Identity;
   settings: StoreSettings;
   readonly #quota = new Quota(this);
   readonly catchingUp: CatchingUp;
-  /** The login of each call whose token was looked up, or null if there is none. So an open stream outlives its token. */
+  /**
+   * The login of each call whose token has been looked up, or null if it was invalid. Caching it lets an open stream
+   * outlive its token.
+   */
   readonly #logins = new WeakMap<Call, Login | null>();
-  /** The fields of a header other than its revision, encoded. */
+  /** A cache of the encoded header fields other than the revision. */
   #headerFields: { readonly round: number; readonly identity: Identity; readonly bytes: Uint8Array } | undefined;
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings, ports: ServedPorts) {
@@ -108,14 +120,14 @@ export class ServedStore {
     this.catchingUp = new CatchingUp(node, () => ports.isBehindOthers(node.log));
   }
 
-  /** The header of an answer as of this revision; by default, of the present one. */
+  /** Builds a response header for this revision, by default the current one. */
   header(revision = this.node.head.revision): ResponseHeader {
     const { cluster: clusterId, member: memberId } = this.identity;
-    // Clients take the term 0 for a member without a leader.
+    // Report a term of at least 1, because clients take 0 to mean that the member has no leader.
     return { clusterId, memberId, revision: BigInt(revision), raftTerm: BigInt(Math.max(1, this.node.head.round)) };
   }
 
-  /** The same, as the first field of an answer. */
+  /** Like `header`, but encoded as the first field of a response. */
   encodedHeader(revision: number): Buffer {
     const [{ identity }, { round }] = [this, this.node.head];
     if (this.#headerFields?.round !== round || this.#headerFields.identity !== identity)
@@ -129,13 +141,14 @@ export class ServedStore {
     return header;
   }
 
-  /** Changes something as the caller. */
+  /** Proposes a change on behalf of the caller, after checking its permissions, the write rate and the quota. */
   async change<T = Result>(call: Call, change: Change, answer?: Answering<T>): Promise<T> {
     const { node } = this;
     if (!this.#isCaughtUp(call)) await this.catchUp(call, 'serializable');
-    // The rights come first, so that only those who may write raise the alarm.
+    // Check permissions before the quota, so that only callers who may write can raise the alarm.
     if (node.state.live.users.isOn) await this.#precheck(call, change);
-    // A lock whose release was refused would be held for as long as its lease is renewed.
+    // Exempt deletions from the rate limit. If an unlock were refused, the lock would be held for as long as its lease
+    // is renewed.
     if (WRITES.has(change.$case)) this.traffic.admitWrite(isCleanUp(change) ? undefined : this.settings.rate);
     if (change.$case === 'authDisable' && this.settings.owner !== undefined)
       throw new Refusal('invalid auth management');
@@ -149,13 +162,14 @@ export class ServedStore {
     const loginRevision = login ? BigInt(login.revision) : undefined;
     const request = { user, authRevision: BigInt(revision), loginRevision, request: change };
     const answered = await node.submit(request, call, answer, growth);
-    // Requests that came together have all found room, and only the alarm stops those that still wait. If it fails, the next tries again.
+    // Check the quota again, because concurrent requests have each passed the check above, and only the alarm stops
+    // those still queued. If raising it fails, the next write tries again.
     if (growth > 0 && (node.known?.live.events.bytes ?? 0) >= this.settings.quotaBytes)
       this.#quota.raiseAlarm(0).catch(() => undefined);
     return answered;
   }
 
-  /** Reads as the caller. `work` asks `access` what the caller may see. */
+  /** Runs a read on behalf of the caller. `work` must check the caller's permissions through `access`. */
   async read<T>(
     call: Call,
     consistency: Consistency,
@@ -166,19 +180,23 @@ export class ServedStore {
     return this.node.reads.run(call, (state, hold) => work(state, this.accessOf(call), hold));
   }
 
-  /** The same for what takes no time. */
+  /** Like `read`, for a short synchronous read that needs no scheduling. */
   async look<T>(call: Call, consistency: Consistency, read: (state: StoreState, access: Access) => T): Promise<T> {
     await this.catchUp(call, consistency);
     return this.node.view((state) => read(state, this.accessOf(call)));
   }
 
-  /** Resolves once the caller may read. Nothing is then older than what this learner showed before its start, or than the login. */
+  /**
+   * Resolves once this learner is current enough for the call: it has caught up since its start, has applied the
+   * caller's login, and has passed a barrier if `consistency` requires one.
+   */
   async catchUp(call: Call, consistency: Consistency): Promise<void> {
     this.leader.require(call);
     if (!this.node.isCurrent) await this.catchingUp.ready(call.timeoutMs);
     if (consistency === 'linearizable' || this.#isBehindToken(call)) {
       await this.node.barrier(call.timeoutMs);
-      // One barrier catches up with any login, whatever the token claims (R13).
+      // R13: after the barrier, every earlier login is applied here. Cache the lookup, so that a forged token causes no
+      // further barriers in this call.
       if (tokenOf(call) !== undefined) this.#logins.set(call, this.#loginOf(call) ?? null);
     }
     this.node.view(() => undefined);
@@ -186,25 +204,28 @@ export class ServedStore {
     if (owner !== undefined) await this.node.submit({ request: { $case: 'own', value: owner } });
   }
 
-  /** The owner of the store, while login is off: before the first call, and after an install of a state without login. */
+  /**
+   * The store's owner if authentication is off and must be enabled for it: before the first call, or after installing a
+   * state without authentication.
+   */
   get #missingOwner(): string | undefined {
     const { owner } = this.settings;
     return owner === undefined || this.node.state.live.users.isOn ? undefined : owner;
   }
 
-  /** What the caller may do. Throws a Refusal for a token that is not valid. */
+  /** Returns the caller's permissions. Throws a Refusal for an invalid token. */
   accessOf(call: Call): Access {
     return new Access(this.node.state.live, this.#callerOf(call));
   }
 
-  /** Throws a Refusal unless the caller is root, or login is off. */
+  /** Throws a Refusal unless the caller is root or authentication is off. */
   requireRoot(call: Call): Promise<void> {
     return this.look(call, 'serializable', (_state, access) => access.manage());
   }
 
   /**
-   * For a stream that lasts: calls `check` now, and whenever users, roles or permissions have changed, until the call ends. The caller
-   * stays the same user, also once its login has ended.
+   * Rechecks a long-lived stream's permissions: calls `check` now, and whenever users, roles or permissions change,
+   * until the call ends. The stream keeps its user even after the login has expired.
    */
   guard(call: Call, check: (mayRead: (bounds: Bounds) => boolean) => void): void {
     let user = '';
@@ -219,14 +240,17 @@ export class ServedStore {
     call.onCancelled(this.node.onUsers(look));
   }
 
-  /** Whether a serializable `catchUp` has nothing to wait for. If so, it throws what that would. */
+  /**
+   * The synchronous fast path of a serializable `catchUp`. Returns false if waiting is needed, and otherwise throws or
+   * succeeds as `catchUp` would.
+   */
   #isCaughtUp(call: Call): boolean {
     if (!this.node.isCurrent || this.#isBehindToken(call) || this.#missingOwner !== undefined) return false;
     this.leader.require(call);
     return true;
   }
 
-  /** Whether the caller may have logged in at a learner that had applied more. */
+  /** Whether the caller's token is unknown here, but may come from a login that this learner has not applied yet. */
   #isBehindToken(call: Call): boolean {
     const token = tokenOf(call);
     return token !== undefined && this.#loginOf(call) === undefined && mayBeNewer(token, this.node.state.live.users);
@@ -239,22 +263,30 @@ export class ServedStore {
     return login;
   }
 
-  /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
+  /**
+   * Throws the Refusal that a request would get when it is applied, so that it does not take up space in the log at all
+   * learners.
+   */
   async #precheck(call: Call, change: Change): Promise<void> {
     const check = (): true => {
       const access = this.accessOf(call);
       admit(this.node.state, change, access);
-      // A request that names no key needs no permission, and would still take space and time at all learners.
+      // Also require an authenticated user: a request without keys needs no permission, but would still cost space and
+      // time at all learners.
       access.identify();
       return true;
     };
     if (CHECKED_LOCALLY.has(change.$case) && unlessRefused(check) === true) return;
-    // This learner may be behind. A refusal changes nothing, so a linearizable read can decide it (R13).
+    // R13: this learner's state may be stale, so catch up before refusing. A refusal changes nothing, so a linearizable
+    // read is enough to decide it.
     await this.catchUp(call, 'linearizable');
     check();
   }
 
-  /** The user of the caller's token, or of a certificate with the same name. Throws a Refusal for a token that is not valid. */
+  /**
+   * Returns the user that the caller's token names, or else the user with the name in its certificate. Throws a Refusal
+   * for an invalid token.
+   */
   #callerOf(call: Call): Caller {
     const { users } = this.node.state.live;
     if (this.#missingOwner !== undefined) throw new Refusal('permission denied');

@@ -7,20 +7,24 @@ import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.t
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 
-/** Most clients take no message above 4 MiB. */
+/** Bytes of the snapshot in each message. Most clients accept no message above 4 MiB. */
 const MESSAGE_BYTES = 1024 * 1024;
 
 export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotResponse>): Promise<void> {
   const { node } = store;
   const taken = await store.read(stream, 'linearizable', function* (state) {
-    // The leases must be those of the revision, and a long request may have changed them already.
+    // Wait for a running command to finish. It may already have changed leases, which must match the snapshot's
+    // revision.
     while (state.isChanging) yield;
     const parts = snapshotParts(state, { now: node.now, withHashes: isPrivileged(store, stream) });
     return { parts, read: node.reads.open(stream, state), header: store.header(), bytes: state.live.events.bytes };
   });
   const sum = store.ports.secrets.cryptography.newHash();
   let size = 0;
-  /** Nobody knows exactly how many bytes are `left`. */
+  /**
+   * Sends bytes in as many messages as needed; returns false if the client has left. `left` is only an estimate of the
+   * remaining bytes.
+   */
   const send = async (bytes: Uint8Array, left: number): Promise<boolean> => {
     for (let at = 0; at < bytes.length; at += MESSAGE_BYTES) {
       const header = size === 0 ? taken.header : undefined;
@@ -35,7 +39,7 @@ export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotRe
     return send(bytes, Math.max(CHECKSUM_BYTES, taken.bytes - size));
   };
   for await (const part of taken.read.all(taken.parts)) {
-    // This throws if the caller has lost the right meanwhile.
+    // This throws if the caller has lost its permission meanwhile.
     isPrivileged(store, stream);
     if (!(await add(part))) return;
   }

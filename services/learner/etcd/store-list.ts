@@ -1,4 +1,4 @@
-/** The stores in a learner's list, and what keeps a deleted one from answering. */
+/** Reads a learner's list of stores, and keeps a deleted store from serving requests. */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
@@ -9,10 +9,10 @@ import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { FollowedLogs } from '../followed-logs.ts';
 
-/** Every store asks for its own entry, so the list is decoded only once for each change. */
+/** A cache of the decoded list, because every store looks up its own entry. */
 const known = new WeakMap<Replica, { readonly slots: number; readonly byLog: ReadonlyMap<string, StoreEntry> }>();
 
-/** By the names of their logs. Throws SynodError if the list has to be read and cannot be. */
+/** Returns the stores by the names of their logs. Throws a SynodError if the list is not cached and cannot be read. */
 export function listedStores(replica: Replica): ReadonlyMap<string, StoreEntry> {
   const slots = replica.progress(STORES_LOG)?.next ?? 0;
   const last = known.get(replica);
@@ -32,9 +32,9 @@ interface Learner {
 }
 
 /**
- * The log of a store, whose commands and barriers fail if the store was deleted before they began. A new store may be
- * given the port of a deleted one, which a learner that is behind serves a little longer: what a client writes or reads
- * there must not concern the old one.
+ * Wraps a store's log, so that commands and barriers fail if the store was deleted before they began. A new store may
+ * reuse the port of a deleted one, which a lagging learner still serves for a while. Clients of the new store must not
+ * read or write the old one there.
  */
 export function unlessDeleted({ replica, followed, logs }: Learner, log: string): ReplicatedLog {
   const [own, list] = [logs.of(log), logs.of(STORES_LOG)];
@@ -42,7 +42,7 @@ export function unlessDeleted({ replica, followed, logs }: Learner, log: string)
     try {
       return !listedStores(replica).has(log);
     } catch (error) {
-      // While the log that says which stores there are is stopped here, the stores go on.
+      // If the stores log is stopped here, assume that the store still exists.
       if (!(error instanceof SynodError)) throw error;
       return false;
     }
@@ -52,8 +52,8 @@ export function unlessDeleted({ replica, followed, logs }: Learner, log: string)
       await list.barrier(timeoutMs);
     } catch (error) {
       if (followed.stopOf(STORES_LOG) !== undefined) return;
-      // That this learner is busy or behind says nothing about the cluster: `LeaderCheck` must not take it for one
-      // without a leader.
+      // Keep the error code if this learner is merely busy or behind, because `LeaderCheck` takes UNAVAILABLE to mean
+      // that there is no quorum.
       const code =
         outcome === 'none' && error instanceof SynodError && BUSY.has(error.code) ? error.code : 'UNAVAILABLE';
       throw new SynodError(

@@ -12,7 +12,7 @@ export class Traffic {
   readonly totals: Calls = { writes: 0, reads: 0, refused: 0 };
   readonly #clock: Pick<Clock, 'now'>;
   readonly #samples: (Calls & { readonly at: number })[] = [];
-  /** A token bucket, which holds the writes of one second. */
+  /** A token bucket whose capacity is one second's worth of writes. */
   #bucket = { tokens: 0, at: -Infinity };
 
   constructor(clock: Pick<Clock, 'now'>) {
@@ -33,12 +33,12 @@ export class Traffic {
     this.totals.writes++;
   }
 
-  /** Call it about once a second. */
+  /** Records the current totals for `perSecond`. Call this about once a second. */
   sample(): void {
     if (this.#samples.push({ ...this.totals, at: this.#clock.now() }) > SAMPLES) this.#samples.shift();
   }
 
-  /** It is rounded up, so that a single refusal shows. */
+  /** Returns the recent rate of one kind of call, rounded up so that a single refusal shows. */
   perSecond(kind: keyof Calls): number {
     const [oldest] = this.#samples;
     const ms = this.#clock.now() - (oldest?.at ?? Infinity);

@@ -1,6 +1,6 @@
 /**
- * etcd's Watch service. Answers of one stream leave in one order: a watch is announced before its events, and a
- * progress answer stands behind all events that it covers.
+ * etcd's Watch service. The responses of one stream are ordered: a watch's creation comes before its events, and a
+ * progress notification comes after all events that it covers.
  */
 import { boundsOf } from '../../../shared/kv/bounds.ts';
 import type { Event } from '../../../shared/kv/events.ts';
@@ -30,23 +30,26 @@ import { served } from '../../../shared/wire/raw.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
 
-/** An answer may be encoded already, because it is large, or many callers get the same one. */
+/** A response, which is already encoded if it is large or is shared by many watches. */
 type Answer = WatchResponse | Buffer;
 
 const { watch } = served(WatchService);
 const METHODS = { watch: orEncoded(watch) };
 
-/** Stands for no watch, and for all of a stream. */
+/** The watch id of a response that concerns no watch, or all watches of the stream. */
 const NO_WATCH = -1n;
 const NO_ANSWER = WatchResponse.create();
-/** Longer answers are encoded for each watch, so that none of them stays in memory. */
+/** Encoded events are cached for other watches only up to this size, so that large responses do not stay in memory. */
 const SHARED_BYTES_MAX = 64 * 1024;
-/** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
+/** Maximum bytes of events in one response, unless they cannot be split. Most clients accept no message above 4 MiB. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
-/** Of the events of one revision. */
+/** Maximum bytes of one revision's events that a watch can receive. */
 const REVISION_BYTES_MAX = PREVIOUS_BYTES_MAX;
 
-/** What a watch takes of the heap, as measured, and how often it holds its bounds: as bytes and as texts. */
+/**
+ * The measured heap size of a watch, and the number of copies that it keeps of its bounds: one as bytes and one as
+ * strings.
+ */
 const WATCH_BYTES = 1_500;
 const BOUND_COPIES = 2;
 
@@ -55,34 +58,40 @@ interface Open {
   readonly watcher: Watcher;
   readonly permit: Permit;
   readonly wantsProgress: boolean;
-  /** It heard something since the last look. */
+  /** True if the watch has received events since the last progress interval. */
   isFresh: boolean;
-  /** It gets nothing more, and keeps its id until the caller cancels it. */
+  /** True if the watch was ended by a compaction. It keeps its id until the client cancels it. */
   isOver: boolean;
-  /** Of the events of a large revision, as far as it is measured. */
+  /** The encoded size of the large revision that is being measured or sent; otherwise 0. */
   largeBytes: number;
 }
 
-/** A large revision that is being sent. Nothing may come between its pieces, and clients take nothing between fragments. */
+/**
+ * The state of a large revision that is being sent. No other response may come between its pieces, nor between its
+ * fragments, which clients cannot handle.
+ */
 interface Sending {
   readonly open: Open;
-  /** Of its message, if it is one. */
+  /** The length of the whole message, if the revision is sent as one message in pieces. */
   readonly length: number;
-  /** Of its events. */
+  /** Bytes of events that are still to be sent. */
   missingBytes: number;
-  /** Answers that wait for its end. Requests wait too, so there are two for each watch at most. */
+  /**
+   * Responses deferred until the revision is complete. The stream's requests are paused meanwhile, so there are at most
+   * two for each watch.
+   */
   readonly later: Answer[];
 }
 
 export function watchService(store: ServedStore): ServedService {
-  // One for each combination of `prev_kv` and `fragment`.
+  // One cache for each combination of `prev_kv` and `fragment`.
   const latest = Array.from({ length: 4 }, () => new LatestEvents());
   return service(METHODS, {
     watch: (stream) => {
       store.leader.add(stream);
       const watches = new WatchStream(store, stream, latest);
-      // Nothing may be shown that is older than what this learner showed before. The token is the same for all watches
-      // of the stream.
+      // Pause requests until this learner has caught up since its start, so that no watch sees older data than it
+      // served before. One check is enough, because all watches of a stream share its token.
       stream.pause();
       store
         .catchUp(stream, 'serializable')
@@ -97,12 +106,21 @@ export function watchService(store: ServedStore): ServedService {
   });
 }
 
-/** The latest events that a watch was told, encoded: mostly, many others are told the same. */
+/**
+ * Caches the encoding of the events most recently sent to a watch, because many other watches usually get the same
+ * events.
+ */
 class LatestEvents {
-  /** Each store has some of these, and thousands of small events take megabytes. */
+  /**
+   * The one cached entry, keyed weakly by its first event so that it can be collected. Each store has several caches,
+   * and thousands of small events take megabytes.
+   */
   #told = new WeakMap<Event, Told>();
 
-  /** `encode` may depend on nothing but the events, the revision, and what all users of this have in common. */
+  /**
+   * Returns the cached encoding of these events, or calls `encode`. Its result may depend only on the events, the
+   * revision, and options that all users of this cache share.
+   */
   of(events: readonly Event[], revision: number, encode: () => Part[]): readonly Part[] {
     const first = events[0] as Event;
     const told = this.#told.get(first);
@@ -131,10 +149,11 @@ class WatchStream {
   readonly #latest: readonly LatestEvents[];
   readonly #open = new Map<string, Open>();
   #nextId = 0n;
-  /** Somebody waits to hear that all watches are up to date. */
+  /** True while a progress request is waiting for all watches of the stream to catch up. */
   #isAsked = false;
   /**
-   * The watch that last held back that answer. It is looked at first, because the look is repeated after every command.
+   * The id of the watch that last delayed the progress response. It is checked first, because the check repeats after
+   * every command.
    */
   #late: bigint | undefined;
   #isFull = false;
@@ -175,7 +194,7 @@ class WatchStream {
         this.#isAsked = true;
         return this.#answerProgress();
       case undefined:
-        // Of a kind that is not known: the other watches go on.
+        // Ignore a request of an unknown kind, so that the stream's watches continue.
         return;
     }
   }
@@ -205,11 +224,11 @@ class WatchStream {
     };
     this.#open.set(idKey(id), open);
     this.#send({ watchId: id, created: true });
-    // Sending may have ended the stream.
+    // The send above may have ended the stream.
     if (!this.#stream.isCancelled) node.watches.add(watcher, Number(request.startRevision));
   }
 
-  /** Why a watch cannot be, as etcd says it. */
+  /** Returns etcd's reason for refusing to create this watch, or undefined if the request is valid. */
   #whyNot(request: WatchCreateRequest): string | undefined {
     const { key, rangeEnd, startRevision, watchId } = request;
     if (startRevision < 0n) return new Refusal('mvcc: required revision has been compacted').message;
@@ -230,13 +249,13 @@ class WatchStream {
     const { prevKv, fragment } = request;
     const key = idKey(id);
     const latest = this.#latest[Number(prevKv) + 2 * Number(fragment)] as LatestEvents;
-    // Whatever the request holds, no more than this is kept of it. No closure here may use `request`, because all of
-    // them would keep it.
+    // Extract what the watch needs from the request. No closure below may refer to `request`, because closures share
+    // their scope and would all keep it in memory.
     const noPuts = request.filters.includes(Filter.NOPUT);
     const noDeletes = request.filters.includes(Filter.NODELETE);
     const { from, below } = boundsOf(request.key.length === 0 ? Uint8Array.of(0) : request.key, request.rangeEnd);
     return {
-      // Copies, because the bytes are part of the request.
+      // Copy the bounds, because views would keep the whole request in memory.
       bounds: { from: copyOf(from), below: below === undefined ? undefined : copyOf(below) },
       readsPrevious: prevKv,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
@@ -249,7 +268,8 @@ class WatchStream {
           return this.#sendPart(open, listsOf(toSent(events, previous)), revision, fragment, isPart);
         if (events.length === 0) return;
         for (const part of latest.of(events, revision, () => partsOf(toSent(events, previous), revision, fragment))) {
-          // Most streams begin with the same id.
+          // Reuse the complete encoded response if the previous watch had the same id, as the first watches of most
+          // streams do.
           if (part.sent?.id !== id)
             part.sent = { id, answer: Buffer.concat([this.#headOf(id, part.upTo, part.fragment), part.list]) };
           this.#write(part.sent.answer);
@@ -259,7 +279,8 @@ class WatchStream {
         const open = this.#open.get(key);
         if (open === undefined) return;
         for (const { length } of listsOf(toSent(events, prevKv ? state : undefined))) open.largeBytes += length;
-        // Its caller cannot get this revision, and must list the keys anew. That is what clients do after a compaction.
+        // The revision is too large to send, so the client must list the keys again. Report a compaction, which makes
+        // clients do that.
         if (open.largeBytes > REVISION_BYTES_MAX) this.#compacted(open, revision + 1);
       },
       hasRoom: () => !this.#isFull && (this.#sending === undefined || this.#sending.open.id === id),
@@ -271,7 +292,10 @@ class WatchStream {
     };
   }
 
-  /** A message is the sum of its fields, so it can leave in pieces once its length is known. */
+  /**
+   * Sends part of a large revision, as fragments if the client accepts them. Otherwise it goes out in pieces of one
+   * message, which works because protobuf fields can be concatenated once the total length is known.
+   */
   #sendPart(open: Open, lists: readonly Uint8Array[], revision: number, asFragments: boolean, isPart: boolean): void {
     const stream = this.#stream;
     const head = this.#sending === undefined && !asFragments ? this.#headOf(open.id, revision, false) : undefined;
@@ -286,7 +310,7 @@ class WatchStream {
         : !stream.sendPiece(list, sending.length);
     }
     if (isPart) return;
-    // Its previous values were compacted after it was measured.
+    // The size differs from the measured one, because previous values were compacted in between.
     if (sending.missingBytes !== 0) return this.#breakOff();
     [this.#sending, open.largeBytes] = [undefined, 0];
     for (const answer of sending.later) this.#write(answer);
@@ -294,12 +318,15 @@ class WatchStream {
     stream.resume();
   }
 
-  /** An answer without its events, encoded. */
+  /** Encodes a response without its events. */
   #headOf(watchId: bigint, revision: number, fragment: boolean): Uint8Array {
     return encoded(WatchResponse, this.#answer({ watchId, fragment }, revision));
   }
 
-  /** Only the end of the stream takes back a part of a revision. Its client then asks again, and hears why. */
+  /**
+   * Ends the stream, which is the only way to retract a partly sent revision. The client then watches again, and gets
+   * the real reason.
+   */
   #breakOff(): void {
     this.#stream.fail(new SynodError('UNAVAILABLE', 'a large revision could not be sent to its end'));
   }
@@ -316,8 +343,8 @@ class WatchStream {
   }
 
   /**
-   * etcd's Go client shows no reason for a watch that is cancelled alone. So the stream ends with the error if it has
-   * no other watch.
+   * Cancels the watches whose permission was revoked. If those are all of the stream's watches, the stream fails
+   * instead, because etcd's Go client shows no reason for a cancelled watch.
    */
   #deny(denied: readonly Open[]): void {
     if (denied.length === 0) return;
@@ -336,7 +363,7 @@ class WatchStream {
     this.#close(open);
     if (this.#sending?.open === open) return this.#breakOff();
     this.#send({ watchId: id, canceled: true, cancelReason });
-    // It may have been the last one that was behind.
+    // The cancelled watch may have been the last one that delayed a progress request.
     this.#answerProgress();
   }
 
@@ -346,7 +373,10 @@ class WatchStream {
     permit.release();
   }
 
-  /** Answers whoever asked, once every watch has had all changes up to the revision that it names. */
+  /**
+   * Responds to a pending progress request, once every watch has received all events up to the revision in that
+   * response.
+   */
   #answerProgress(): void {
     if (!this.#isAsked || this.#open.size === 0) return;
     const { watches } = this.#store.node;
@@ -364,9 +394,12 @@ class WatchStream {
     this.#send({ watchId: NO_WATCH }, revision);
   }
 
-  /** Tells watches that want it, and that heard nothing since the last time, that nothing has happened. */
+  /**
+   * Sends a progress notification to each synced watch that requested them and has had no event since the last
+   * interval.
+   */
   #tellProgress(): void {
-    // A client that does not read gets nothing beyond its window.
+    // Send nothing while the client is not reading, or in the middle of a large revision.
     if (this.#isFull || this.#sending !== undefined) return;
     for (const open of this.#open.values()) {
       const revision = this.#store.node.watches.syncedAt(open.watcher);
@@ -394,24 +427,27 @@ function bytesOf({ key, rangeEnd }: WatchCreateRequest): number {
   return WATCH_BYTES + 2 * BOUND_COPIES * Math.max(key.length, rangeEnd.length);
 }
 
-/** With the code before it, as clients know it. */
+/** Formats a refusal like a gRPC error in Go, which is the form that etcd clients match on. */
 function cancelReasonOf({ code, message }: Refusal): string {
   return `rpc error: code = ${codeName(code)} desc = ${message}`;
 }
 
-/** PermissionDenied for PERMISSION_DENIED. */
+/** Converts a code such as PERMISSION_DENIED to Go's spelling, PermissionDenied. */
 function codeName(code: string): string {
   return code.toLowerCase().replaceAll(/(?:^|_)([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** `state` is given if the caller wants to see what was there before, as far as that is not compacted. */
+/**
+ * Converts stored events to etcd's form. If `state` is given, each includes its previous value, unless that is
+ * compacted.
+ */
 function toSent(events: readonly Event[], state: StoreState | undefined): SentEvent[] {
   return events.map((event) => {
     const { revision, version } = event;
     const history =
       state !== undefined && state.head.compacted < revision && version !== 1 ? state.live.events : undefined;
     let previous = history?.require(event.before);
-    // Nested transactions can change a key twice in one revision.
+    // Skip back to the value before this revision, because nested transactions can change a key twice in one revision.
     while (previous?.revision === revision)
       previous = previous.version === 1 ? undefined : history?.require(previous.before);
     const type = version === 0 ? Event_EventType.DELETE : Event_EventType.PUT;
@@ -419,7 +455,7 @@ function toSent(events: readonly Event[], state: StoreState | undefined): SentEv
   });
 }
 
-/** The events as encoded fields of answers, in lists that fit into one. */
+/** Encodes events as the `events` field of responses, split into lists that each fit into one response. */
 function listsOf(events: readonly SentEvent[]): Uint8Array[] {
   return packed(events.map((event) => [event])).map(listOf);
 }
@@ -429,19 +465,22 @@ function listOf(events: SentEvent[]): Uint8Array {
 }
 
 interface Part {
-  /** Its events, encoded. */
+  /** The encoded events of one response. */
   readonly list: Uint8Array;
-  /** The revision for its header. A client may go on after it, so it covers no event of a later answer. */
+  /**
+   * The revision for the response's header. A client may resume after it, so it must not cover events of a later
+   * response.
+   */
   readonly upTo: number;
-  /** The next part has more of the same revision. */
+  /** True if the next part continues the same revision. */
   readonly fragment: boolean;
-  /** The whole answer, as the last watch got it. */
+  /** The complete encoded response that was last sent, and the id of the watch that it was for. */
   sent?: { readonly id: bigint; readonly answer: Buffer };
 }
 
 /**
- * Divides the events up to a revision among answers. A revision stays whole, unless it is too large and the caller
- * takes fragments.
+ * Splits the events up to `revision` into responses. A revision is split only if it is too large and the client accepts
+ * fragments.
  */
 function partsOf(events: readonly SentEvent[], revision: number, takesFragments: boolean): Part[] {
   return packed(byRevision(events)).flatMap((whole, at, all) => {
@@ -460,7 +499,7 @@ function byRevision(events: readonly SentEvent[]): SentEvent[][] {
   return groups;
 }
 
-/** Joins groups as long as they fit into one answer. */
+/** Merges consecutive groups of events into lists that each fit into one response. A group is never split. */
 function packed(groups: readonly SentEvent[][]): SentEvent[][] {
   const parts: SentEvent[][][] = [];
   let size = Infinity;

@@ -1,7 +1,7 @@
 /**
- * The watches of a store. One that is synced gets each change as it is applied. One that is behind reads the history,
- * on the scheduler, until it has caught up. A watch whose client does not read falls behind, and is then no more than
- * its next revision (R14).
+ * Delivers a store's events to its watches. A synced watch gets each change as it is applied. A watch that is behind
+ * reads the history on the scheduler until it has caught up. If a client does not read, its watch falls behind and
+ * buffers nothing: only its next revision is kept (R14).
  */
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { overlap } from '../../../shared/kv/bounds.ts';
@@ -18,44 +18,56 @@ import { logStopped } from './errors.ts';
 import { History } from './history.ts';
 
 export interface WatchPorts extends Answering {
-  /** Whose work this is for the scheduler. */
+  /** The client name under which the scheduler accounts this work. */
   readonly name: string;
-  /** Reads the store as it is now. */
+  /** Runs `read` on the store's current state. */
   readonly view: <T>(read: (state: StoreState) => T) => T;
-  /** Has changes come without delay, until the returned function is called. */
+  /**
+   * Makes the acceptors send the store's votes immediately instead of in batches, until the returned function is
+   * called.
+   */
   readonly attend?: () => () => void;
 }
 
 export interface Watcher {
   readonly bounds: Bounds;
-  /** Events that it wants. It may tell deletions (version 0) from puts, and nothing else. */
+  /** Filters events. It may only distinguish deletions (version 0) from puts. */
   readonly wants: (event: Pick<Event, 'version'>) => boolean;
-  /** It reads the values that its events have replaced, so these count for their size. */
+  /** True if the watcher also reads each event's previous value, which then counts towards the event's size. */
   readonly readsPrevious?: boolean;
-  /** Whether it can take more. If not, `resume` is to be called once it can. */
+  /** Whether the watcher can take more events. After returning false, it must call `Watches.resume` once it can. */
   readonly hasRoom: () => boolean;
   /**
-   * Takes all events up to `revision` that it has not had. A large revision comes in parts; `isPart` is true for all
-   * but the last one, which may be empty.
+   * Receives all events up to `revision` that the watcher has not had yet. A large revision arrives in parts; `isPart`
+   * is true for all but the last, which may be empty.
    */
   readonly take: (events: readonly Event[], revision: number, state: StoreState, isPart: boolean) => void;
-  /** If given, it is shown all parts of a large revision before it takes the first. It needs no room for that. */
+  /**
+   * If defined, this is called with all parts of a large revision before `take` gets the first, regardless of
+   * `hasRoom`.
+   */
   readonly measure?: (events: readonly Event[], revision: number, state: StoreState) => void;
-  /** What it should have had next is compacted. It gets nothing more. */
+  /** Called if the next events are compacted. The watch then ends. */
   readonly compacted: (revision: number) => void;
-  /** The store cannot be read here any more, or `take` has thrown. It gets nothing more. */
+  /** Called if the store can no longer be read here, or if `take` has thrown. The watch then ends. */
   readonly stopped: (error: unknown) => void;
 }
 
 interface Watch {
   readonly watcher: Watcher;
-  /** The revision for which its client asked, or else the one at which it was added. No progress is reported below this. */
+  /**
+   * The start revision that the client requested, or else the store's revision when the watch was added. No progress is
+   * reported below it.
+   */
   readonly from: number;
-  /** It has had everything below this revision. While it is synced, this moves only with changes that concern it. */
+  /**
+   * The watch has received all its events below this revision. While it is synced, only changes to its keys update
+   * this.
+   */
   next: number;
-  /** `full`: behind, and waits for `resume`. `in parts`: it is getting the large revision `next`. */
+  /** `full`: the watch is behind, and waits for `resume`. `in parts`: it is receiving the large revision `next`. */
   state: 'synced' | 'behind' | 'full' | 'in parts' | 'ended';
-  /** How far it is with a large revision, also while it is `full`. */
+  /** The progress through a large revision. It is kept while the watch is `full`. */
   large?: Large | undefined;
 }
 
@@ -70,31 +82,40 @@ interface Part {
   readonly isLast: boolean;
 }
 
-/** Events that are read at a time after a command, and to catch up. */
+/** Approximate maximum number of events read in one step, for synced watches and for those catching up. */
 const EVENTS_MAX = { synced: 10_000, behind: 1_000 };
-/** What one watch gets at a time. */
+/** Maximum bytes of events that one watch receives in one step. */
 const TAKEN_BYTES_MAX = 4 * 1024 * 1024;
-/** What all watches get while a command is applied, which waits for that. Those that are left out catch up. */
+/**
+ * Maximum bytes delivered to all watches together after one command, because applying waits for that. The remaining
+ * watches fall behind and catch up later.
+ */
 const SYNCED_BYTES_MAX = 16 * 1024 * 1024;
-/** What an event counts beside its bytes, for the time that it takes. */
+/** Bytes added to each event's size, to account for its fixed processing cost. */
 const EVENT_BYTES = 1024;
 
 export class Watches {
   readonly #ports: WatchPorts;
   readonly #watches = new Map<Watcher, Watch>();
-  /** Those that have had everything up to `#revision`. */
+  /** The watches that have received all events up to `#revision`, indexed by key range. */
   readonly #synced = new ByBounds<Watch>(({ watcher }) => watcher.bounds);
-  /** In the order in which they read on. */
+  /** The watches that are catching up, in the order in which they are served. */
   readonly #behind = new Set<Watch>();
   readonly #listeners = new Set<() => void>();
   #revision: number | undefined;
   #isCatchingUp = false;
-  /** Some synced watches may not have had `#revision` yet, so no listener may be told. */
+  /**
+   * True while `advance` is delivering. Some synced watches have not received `#revision` yet, so listeners must not be
+   * notified.
+   */
   #isAdvancing = false;
-  /** They get their large revisions one after the other, each as far as it has room. */
+  /**
+   * The watches that are receiving a large revision. They are served one after another, each for as long as it has
+   * room.
+   */
   readonly #inParts = new Set<Watch>();
   #isGivingParts = false;
-  /** Ends `attend`, which lasts as long as there are watches. */
+  /** Undoes `ports.attend`, which is in effect for as long as there are watches. */
   #leave: (() => void) | undefined;
 
   constructor(ports: WatchPorts) {
@@ -105,12 +126,12 @@ export class Watches {
     return this.#watches.size;
   }
 
-  /** Watches that have not had everything. */
+  /** The number of watches that are not synced. */
   get behind(): number {
     return this.#watches.size - this.#synced.size;
   }
 
-  /** Calls `listener` whenever watches have had more. Call the returned function to end this. */
+  /** Calls `listener` whenever watches have made progress. Returns a function that unsubscribes. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => {
@@ -118,9 +139,13 @@ export class Watches {
     };
   }
 
-  /** Begins at a revision; 0: with the next change. The watcher may get events before this returns. */
+  /**
+   * Adds a watch that starts at revision `from`, or with the next change if that is 0. The watcher may get events
+   * before this returns.
+   */
   add(watcher: Watcher, from: number): void {
-    // While a command has paused, clients see revisions that the watches have not been given yet.
+    // Read the store's revision instead of `#revision`. While a command has yielded, clients can see revisions that
+    // watches have not received yet.
     const now = this.#ports.view((state) => state.head.revision);
     const watch: Watch = { watcher, from: from || now, next: from || now + 1, state: 'behind' };
     if (this.#watches.size === 0) this.#leave = this.#ports.attend?.();
@@ -137,16 +162,16 @@ export class Watches {
     this.#set(watch, 'ended');
   }
 
-  /** The revision up to which it has had everything; undefined if it is behind. */
+  /** Returns the revision up to which the watcher has received all events, or undefined if it is behind. */
   syncedAt(watcher: Watcher): number | undefined {
     const watch = this.#watches.get(watcher);
     if (watch?.state !== 'synced') return undefined;
     const revision = this.#known();
-    // A watch that begins later has nothing to say before.
+    // Report no progress for a watch whose start revision is still in the future.
     return watch.from <= revision ? revision : undefined;
   }
 
-  /** It has room again. */
+  /** Continues a watch whose `hasRoom` had returned false. */
   resume(watcher: Watcher): void {
     const watch = this.#watches.get(watcher);
     if (watch?.state !== 'full') return;
@@ -155,14 +180,14 @@ export class Watches {
     this.#catchUp();
   }
 
-  /** More of the store is applied. */
+  /** Delivers the newly applied revisions to the synced watches. Call this after every command. */
   advance(): void {
     const before = this.#revision;
     if (before === undefined || this.#watches.size === 0) {
       this.#revision = undefined;
       return;
     }
-    // A write to one stream can drain another, whose watches then resume.
+    // Guard against reentry: writing to one stream can drain another, whose watches then call `resume`.
     this.#isAdvancing = true;
     this.#view((state) => this.#giveNew(state, before + 1));
     this.#isAdvancing = false;
@@ -170,7 +195,7 @@ export class Watches {
     this.#tellListeners();
   }
 
-  /** The log has stopped here. */
+  /** Ends all watches with an error, because the store's log has stopped at this learner. */
   stop(): void {
     const all = [...this.#watches.keys()];
     this.close();
@@ -183,18 +208,18 @@ export class Watches {
   }
 
   /**
-   * A watch whose keys have no event stays synced, however much the others take: otherwise a compaction could end it
-   * for nothing.
+   * Delivers the revisions from `from` on to the synced watches. A watch without matching events stays synced even when
+   * the byte limit is used up, or a compaction could end it needlessly.
    */
   #giveNew(state: StoreState, from: number): void {
     const { head } = state;
     if (head.revision < from) return;
     this.#revision = head.revision;
-    // After a state transfer, what happened meanwhile may be compacted.
+    // If the log was replaced by a copy, the revisions in between may already be compacted.
     const history =
       from < head.compacted ? undefined : new History(state.live.events, from, head.revision, EVENTS_MAX.synced);
     const isPlain = history?.upTo === head.revision && history.runs.length === 0;
-    // This runs for every command, so it must not look at the watches of other keys.
+    // Use the index to visit only the watches of the changed keys, because this runs for every command.
     const concerned = isPlain ? this.#synced.containing(history.events.map(({ key }) => key)) : this.#synced.all();
     let bytesLeft = SYNCED_BYTES_MAX;
     for (const watch of concerned) {
@@ -212,8 +237,9 @@ export class Watches {
   }
 
   /**
-   * What the first watch reads serves all that need it. A watch that is still behind then has become the last.
-   * `creditBytes`: what it may give although the memory for answers is full, because it has waited for that.
+   * Catches up the watches that are behind. Each step reads history for the first watch, and shares it with all that
+   * need the same revisions. A watch that is still behind then moves to the end of the queue. After waiting for
+   * response memory, this may deliver `creditBytes` even if the memory is full again.
    */
   *#readOn(creditBytes: number): Steps<void> {
     for (const first of this.#behind) {
@@ -241,7 +267,10 @@ export class Watches {
     this.#tellListeners();
   }
 
-  /** Gives whole revisions, as many as it takes at a time. Returns their size. */
+  /**
+   * Delivers as many whole revisions from `history` as fit into one step, and returns their size. If `mayGive` is
+   * false, a watch with matching events falls behind instead.
+   */
   #give(watch: Watch, history: History, state: StoreState, mayGive: boolean): number {
     const { watcher, next } = watch;
     const wanted = history.within(watcher.bounds).filter((event) => event.revision >= next && watcher.wants(event));
@@ -273,7 +302,10 @@ export class Watches {
     return 0;
   }
 
-  /** A watch of a few keys need not wait for those that get all of a large deletion. */
+  /**
+   * Starts delivering a large revision. If this watch's share fits into one part it is delivered at once, so that a
+   * watch on a few keys does not wait behind those that get all of a large deletion.
+   */
   #giveLarge(watch: Watch, items: readonly (Event | Run)[], state: StoreState): void {
     const { watcher, next: revision } = watch;
     const { events, isLast } = partsOf(items, watcher)(state);
@@ -293,10 +325,13 @@ export class Watches {
     this.#run(this.#giveParts(false));
   }
 
-  /** A watch that has room goes on without a look at the memory: as JSON, its own message may be what fills that. */
+  /**
+   * Delivers the queued large revisions. Response memory is checked only between watches, because a JSON client's own
+   * half-built message may be what fills it.
+   */
   *#giveParts(hasWaited: boolean): Steps<void> {
     for (const watch of this.#inParts) {
-      // Not within the work that has queued it.
+      // Yield first, so that the delivery does not run inside the call that queued it.
       yield;
       if (!hasWaited && this.#ports.answers.isFull) {
         whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#giveParts(true)));
@@ -334,9 +369,9 @@ export class Watches {
     try {
       give();
     } catch (error) {
-      // Damage goes to the view, which stops the log, so that a state transfer repairs it (R16).
+      // R16: rethrow damage, so that `view` stops the log and a copy repairs it.
       if (error instanceof Damage || error instanceof ReplicaDamage) throw error;
-      // This runs while the log is applied, which must go on.
+      // Any other error ends only this watch, because this may run while the log is being applied, which must continue.
       this.delete(watcher);
       watcher.stopped(error);
     }
@@ -350,7 +385,10 @@ export class Watches {
     return true;
   }
 
-  /** Puts it among the synced watches, or last among those that are behind. */
+  /**
+   * Marks a watch as synced if it has caught up, and otherwise moves it to the end of the queue of those that are
+   * behind.
+   */
   #file(watch: Watch): void {
     if (watch.state !== 'ended') this.#set(watch, watch.next > this.#known() ? 'synced' : 'behind');
   }
@@ -378,7 +416,10 @@ export class Watches {
     void this.#ports.scheduler.run('client', this.#ports.name, steps);
   }
 
-  /** Where the store cannot be read, its log has stopped, and so do all watches. */
+  /**
+   * Runs `read` on the store. If the store is unreadable, its log has stopped, so this ends all watches and returns
+   * undefined.
+   */
   #view<T>(read: (state: StoreState) => T): T | undefined {
     try {
       return this.#ports.view(read);
@@ -390,7 +431,7 @@ export class Watches {
   }
 }
 
-/** Whether the run may have events of which this watcher wants to hear. */
+/** Whether a run may contain events that this watcher wants. */
 function concerns(run: Run, { bounds, wants }: Watcher): boolean {
   return wants({ version: run.isDeletion ? 0 : 1 }) && overlap(run, bounds);
 }
@@ -400,7 +441,10 @@ function sizeOf({ key, size, before }: Event, { readsPrevious }: Watcher, { live
   return EVENT_BYTES + key.length + size + previous;
 }
 
-/** Each call of the result reads the next part. A copy may replace the store between two parts. */
+/**
+ * Returns a function that reads the next part of a large revision. It takes the state on each call, because a copy may
+ * replace the store between two parts.
+ */
 function partsOf(items: readonly (Event | Run)[], watcher: Watcher): Large['nextPart'] {
   let current: Events;
   const all = eventsOf(() => current, items, watcher.bounds);

@@ -1,4 +1,4 @@
-/** Where other learners serve stores, by their own word in the member lists. */
+/** The URLs at which another learner serves a store, according to its entry in that store's member list. */
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
 import { urlAbove } from '../../../../shared/process/config/values.ts';
@@ -10,8 +10,9 @@ export interface Claim {
 }
 
 /**
- * Without the URLs at which a learner would no longer serve that store. A restore can give stores other ports, and only
- * a store that is served renews its list: two stores with each other's old ports would wait for ever.
+ * Filters out stale claims, whose URLs do not match the store's current port. A restore can change ports, and only a
+ * store that is being served updates its member list. Two stores that had swapped ports would otherwise block each
+ * other forever.
  */
 export function presentClaims(claims: readonly Claim[]): Claim[] {
   const ofDefault = claims.filter(({ entry }) => entry.number === DEFAULT_STORE.number);

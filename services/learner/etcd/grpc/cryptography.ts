@@ -6,7 +6,7 @@ export const nodeCryptography: Cryptography = {
   randomBytes,
   newHash: () => createHash('sha256'),
   scrypt: promisify(scrypt),
-  // Few stores have users, so the library is loaded on demand. Like scrypt, it works in Node's thread pool.
+  // Load bcrypt on demand, because few stores have users. Like scrypt, it runs in Node's thread pool.
   bcrypt: async (password, cost) => {
     const { genSaltSync, hash } = await import('bcrypt');
     return hash(password, genSaltSync(cost, 'a'));

@@ -1,6 +1,6 @@
 /**
- * What is no gRPC at the port of a store: every method of etcd's services as JSON, and a few pages. A call passes
- * through the same handlers as one by gRPC, so it has the same rights and limits.
+ * The plain HTTP side of a store's port: etcd's JSON gateway, and endpoints such as `/health`. A JSON call goes through
+ * the same handlers as a gRPC call, so it has the same permissions and limits.
  */
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { marksIn } from '../../../../shared/base/json-marks.ts';
@@ -22,19 +22,25 @@ import { parseExactly } from './json-request.ts';
 export type Pages = Readonly<Record<string, (query: URLSearchParams) => Promise<Page>>>;
 
 const CALLS = /^\/v3(?:beta)?\//;
-/** For monitors, without a certificate. */
+/** The endpoints that monitoring may use without a client certificate. */
 const OPEN_PAGES = /^\/(?:version|health|(?:livez|readyz)(?:\/\w+)?)$/;
 
-/** Of one body, which may hold a request of 1.5 MiB in base64. */
+/** Maximum size of a request body. It has room for a request of 1.5 MiB in base64. */
 const BODY_BYTES_MAX = 2.25 * 1024 * 1024;
-/** Of one body. */
+/** Maximum number of messages in one request body. */
 const MESSAGES_MAX = 1_000;
-/** Texts, commas and brackets of one body: each takes far longer to read than its few bytes take to send. */
+/** Maximum number of strings, commas and brackets in one body. Each is far more expensive to parse than to send. */
 const MARKS_MAX = 30_000;
-/** Objects within objects: enough for every transaction that a store takes. The bytes of a message are copied once for each. */
+/**
+ * Maximum nesting of JSON objects, which is enough for any valid transaction. Encoding copies a message's bytes once
+ * for each level.
+ */
 const DEPTH_MAX = 100;
 
-/** `admit` throws SynodError if the caller may not call a method: that is asked before its body is read. */
+/**
+ * Builds the HTTP handler of a store's port. `admit` throws a SynodError if the caller may not use a method, and runs
+ * before the body is read.
+ */
 export function gateway(
   routes: ReadonlyMap<string, Route>,
   pages: Pages,
@@ -42,7 +48,10 @@ export function gateway(
   scheduler: Scheduler,
   tenant?: string,
 ): Handler {
-  /** Whose work a call is. */
+  /**
+   * Admits the caller, and returns the client name under which the scheduler accounts its work. Throws `Forbidden` if
+   * it is refused.
+   */
   const sourceFor = ({ peer, identity }: Exchange, path: string): string => {
     const head = { path, peer, metadata: () => undefined, identity };
     try {
@@ -75,7 +84,7 @@ export function gateway(
   };
 
   return refusing((exchange) => {
-    // The health check that HAProxy sends by default.
+    // Respond to OPTIONS, which is HAProxy's default health check.
     if (exchange.method === 'OPTIONS') return { body: '' };
     return CALLS.test(exchange.path) ? serveMethod(exchange) : servePage(exchange);
   });
@@ -90,10 +99,10 @@ class Forbidden extends Error {
   }
 }
 
-/** Says what a handler throws as etcd's gateway would. */
+/** Wraps a handler, to reject requests from browsers and to report errors in the format of etcd's gateway. */
 function refusing(handler: Handler): Handler {
   return async (exchange) => {
-    // Otherwise any page that somebody visits could use a store on the same machine.
+    // Reject browser requests, or any web page that the user visits could access a store on the same machine.
     if (exchange.header('origin') !== undefined)
       return refusal(403, 7, 'web pages cannot call this: the request has an Origin header');
     try {
@@ -107,7 +116,9 @@ function refusing(handler: Handler): Handler {
   };
 }
 
-/** The messages of a body: one JSON value, or several for a stream, each behind the other. */
+/**
+ * Converts a request body to protobuf messages. The body is one JSON value, or several in a row for a streaming method.
+ */
 function* messagesOf(method: JsonMethod, body: Buffer): Steps<Buffer[]> {
   const messages: Buffer[] = [];
   for (const text of valuesIn(body.toString())) {

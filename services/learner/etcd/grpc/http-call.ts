@@ -1,4 +1,4 @@
-/** A call that came as JSON, as the handlers of gRPC see it. */
+/** Adapts a JSON request over HTTP to the call interface that the gRPC handlers use. */
 import type { Permit } from '../../../../shared/base/budget.ts';
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { TIMER_MS_MAX } from '../../../../shared/process/clock.ts';
@@ -10,17 +10,20 @@ import type { CallStatus } from '../../../../shared/rpc/server/response-headers.
 import { codeNumber } from '../../../../shared/wire/status.ts';
 import type { JsonMethod } from './json-methods.ts';
 
-/** The statuses of HTTP for those of gRPC, as etcd's gateway has them; all others are 500. */
+/** The HTTP status for each gRPC code, as in etcd's gateway. All other codes give 500. */
 const HTTP_STATUS: Readonly<Record<number, number>> = {
   ...{ 1: 499, 3: 400, 4: 504, 5: 404, 6: 409, 7: 403, 8: 429 },
   ...{ 9: 400, 10: 409, 11: 400, 12: 501, 14: 503, 16: 401 },
 };
-/** An error may repeat what the caller sent. */
+/** Error messages are truncated to this length, because they may quote the request. */
 const MESSAGE_LENGTH_MAX = 1_000;
-/** An answer becomes JSON in one piece, which takes about 10 ms and 6 MB for each megabyte. */
+/**
+ * Maximum size of a response. It is converted to JSON in one blocking step, which takes about 10 ms and 6 MB per
+ * megabyte.
+ */
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 const JSON_TYPE = 'application/json';
-/** The headers that reach a handler, and under which names. */
+/** The HTTP headers that are passed to handlers, each with the name that it gets as gRPC metadata. */
 const PASSED = {
   authorization: 'authorization',
   'grpc-metadata-token': 'token',
@@ -42,7 +45,7 @@ export class HttpCall implements ServedCall {
   readonly #isStream: boolean;
   readonly #pieces: Buffer[] = [];
   #gatheredBytes = 0;
-  /** For the message at hand, until it is JSON. */
+  /** The memory permit for the current response message, held until that is converted to JSON. */
   #reserved: Permit | undefined;
   #isDone = false;
   #isPaused = false;
@@ -78,12 +81,12 @@ export class HttpCall implements ServedCall {
     this.#exchange.onClose(() => clearTimeout(timer));
   }
 
-  /** Hands the messages of the body to the handler, as it takes them. */
+  /** Starts the call, and delivers the body's messages to the handler as fast as it accepts them. */
   begin(route: Route, messages: readonly Buffer[]): void {
     if (route.kind === 'single') return route.handle(messages[0] ?? Buffer.alloc(0), this);
     const listener = route.open(this);
     const end = (): void => {
-      // The stream may last for ever.
+      // Release the request's permit now, because the response stream may stay open forever.
       this.permit?.release();
       listener.onEnd();
     };
@@ -91,7 +94,7 @@ export class HttpCall implements ServedCall {
     this.#hand();
   }
 
-  /** JSON has no headers that come before the first message. */
+  /** Does nothing: the HTTP headers are sent together with the first message. */
   start(): void {
     // Nothing to send.
   }
@@ -105,7 +108,7 @@ export class HttpCall implements ServedCall {
     this.#onAnswered();
   }
 
-  /** One line for each message of a stream. */
+  /** Sends one message of a stream, as one line of JSON. */
   write(message: Buffer, onSent?: () => void): void {
     const line = this.#jsonOf(message, '{"result":', '}\n');
     if (line === undefined) return;
@@ -117,7 +120,7 @@ export class HttpCall implements ServedCall {
     if (!this.#exchange.hasBegun) this.#exchange.begin(200, { 'content-type': JSON_TYPE });
   }
 
-  /** JSON is made of the whole message. */
+  /** Collects the pieces of a long message, because only a whole message can be converted to JSON. */
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
     if (!this.#reserve(length)) return this.onCancelled?.();
     this.#pieces.push(Buffer.from(piece));
@@ -128,17 +131,17 @@ export class HttpCall implements ServedCall {
     [this.#reserved, this.#gatheredBytes] = [undefined, 0];
   }
 
-  /** False if the call has failed instead. */
+  /** Reserves memory for a response. If that is impossible, fails the call and returns false. */
   #reserve(bytes: number): boolean {
     if (!this.#fits(bytes)) return false;
     this.#reserved ??= this.#exchange.reserve(bytes);
     if (this.#reserved !== undefined) return true;
-    // What was asked for may have been done, so this is no refusal.
+    // Report UNAVAILABLE instead of a refusal, because the request may already have taken effect.
     this.fail({ code: codeNumber('UNAVAILABLE'), message: 'too many answers wait here to be taken' });
     return false;
   }
 
-  /** If not, the call has failed. */
+  /** Checks the size of a response. If it is too large, fails the call and returns false. */
   #fits(bytes: number): boolean {
     if (bytes <= ANSWER_BYTES_MAX) return true;
     const why = `the answer has ${bytes} bytes, and by JSON the limit is ${ANSWER_BYTES_MAX}`;
@@ -146,7 +149,10 @@ export class HttpCall implements ServedCall {
     return false;
   }
 
-  /** Undefined if the call has ended, perhaps because the message is too large. */
+  /**
+   * Converts a response to JSON. Returns undefined if the call has ended, or fails here because the message is too
+   * large.
+   */
   #jsonOf(message: Buffer, before = '', after = ''): Buffer | undefined {
     if (this.#isDone || !this.#fits(message.length)) return undefined;
     try {
@@ -194,12 +200,13 @@ export class HttpCall implements ServedCall {
 
   #onAnswered(): void {
     this.#isDone = true;
-    // A `write` that fails ends up here, and its handler does not expect the stream to close meanwhile.
+    // Defer the callback. A failed `write` leads here, and its caller does not expect the stream to close during that
+    // call.
     queueMicrotask(() => this.onEnded?.());
   }
 }
 
-/** As etcd's own gateway says it. */
+/** Builds an error response in the format of etcd's gateway. */
 export function refusal(status: number, code: number, message: string, isStream = false): Page {
   const said = { code, message: message.slice(0, MESSAGE_LENGTH_MAX), details: [] };
   const body = JSON.stringify(isStream ? { error: said } : { ...said, error: said.message });

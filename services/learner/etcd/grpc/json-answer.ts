@@ -1,26 +1,31 @@
 /**
- * Writes the bytes of an answer as JSON, as etcd's gateway does: fields have the names of the .proto files, and 64-bit numbers are text.
+ * Converts a protobuf response to JSON as etcd's gateway does: fields have their names from the .proto files, and
+ * 64-bit numbers are strings.
  *
- * It goes from bytes to bytes. With `decode`, `toJSON` and `JSON.stringify`, the heap would hold three more copies of a large answer.
+ * It converts directly from bytes to bytes. With `decode`, `toJSON` and `JSON.stringify`, the heap would hold three
+ * more copies of a large response.
  */
 import { ScalarType } from '@bufbuild/protobuf';
 import type { DescField, DescMessage } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 
-/** Of the pieces of a long answer. */
+/** The size of each output buffer of a long response. */
 const PIECE_BYTES = 64 * 1024;
 
-/** A field, with the text before its first value and after its last. */
+/** A field's descriptor, with the JSON text that goes before its first value and after its last. */
 interface Field {
   readonly about: DescField;
   readonly opening: string;
   readonly closing: string;
 }
 
-/** The fields of each message by their numbers. */
+/** A cache of each message type's fields, indexed by field number. */
 const known = new Map<DescMessage, readonly (Field | undefined)[]>();
 
-/** `bytes` must be as the generated code encodes them: without default values, and with the items of a list side by side. */
+/**
+ * Converts an encoded message to JSON buffers. `bytes` must come from the generated encoder, which omits default values
+ * and keeps a list's items adjacent.
+ */
 export function jsonOf(message: DescMessage, bytes: Uint8Array): Buffer[] {
   const to = new Pieces(Math.min(PIECE_BYTES, 256 + 3 * bytes.length));
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -60,7 +65,7 @@ function fieldsOf(message: DescMessage): readonly (Field | undefined)[] {
   return fields;
 }
 
-/** For the types that etcd's answers have. */
+/** Writes a scalar or enum value. Only the types that occur in etcd's responses are supported. */
 function writeValue(field: DescField, bytes: Buffer, reader: BinaryReader, to: Pieces): Pieces {
   const { scalar } = field;
   if (scalar === ScalarType.BYTES) {
@@ -77,12 +82,12 @@ function writeValue(field: DescField, bytes: Buffer, reader: BinaryReader, to: P
   if (scalar === ScalarType.BOOL) return to.ascii(String(reader.bool()));
   if (scalar === ScalarType.STRING) return to.text(JSON.stringify(reader.string()));
   if (field.enum === undefined) throw new Error(`${field.name} has a type that no answer had so far`);
-  // A client can store any number as the type of a permission.
+  // Fall back to the number if the enum has no such value: a client can store any number as a permission's type.
   const number = reader.int32();
   return to.text(JSON.stringify(field.enum.value[number]?.name ?? number));
 }
 
-/** Text that goes straight into buffers, outside the heap. */
+/** Collects output text directly in buffers, outside the JavaScript heap. */
 class Pieces {
   readonly #full: Buffer[] = [];
   #piece: Buffer;
@@ -92,7 +97,7 @@ class Pieces {
     this.#piece = Buffer.allocUnsafe(firstBytes);
   }
 
-  /** For a few characters. */
+  /** Appends a short ASCII string, one character at a time. */
   ascii(text: string): this {
     const piece = this.#roomFor(text.length);
     for (let i = 0; i < text.length; i++) piece[this.#at++] = text.charCodeAt(i);

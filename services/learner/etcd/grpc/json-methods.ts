@@ -10,17 +10,17 @@ import { jsonOf } from './json-answer.ts';
 import { bytesOf } from './json-request.ts';
 
 export interface JsonMethod {
-  /** Of gRPC. */
+  /** The method's gRPC path. */
   readonly path: string;
-  /** The request that a JSON value means, in bytes. */
+  /** Converts a JSON request to protobuf bytes. */
   readonly read: (json: JsonValue) => Uint8Array;
-  /** The JSON text of an answer, in pieces. */
+  /** Converts a protobuf response to JSON text, in one or more buffers. */
   readonly write: (response: Buffer) => Buffer[];
 }
 
 const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')));
 
-/** From a method of a generated service. */
+/** Builds the JSON converters for a method of a generated gRPC service. */
 function method({ path }: { readonly path: string }): JsonMethod {
   const [, service = '', name] = path.split('/');
   const found = registry.getService(service)?.methods.find((each) => each.name === name);

@@ -1,14 +1,23 @@
-/** Reads the JSON of a request by the descriptor of its message. A value of the wrong type is refused, never converted. */
+/**
+ * Converts a JSON request to protobuf, using its message descriptor. A value of the wrong type is refused, never
+ * coerced.
+ */
 import { fromJson, ScalarType, toBinary } from '@bufbuild/protobuf';
 import type { DescField, DescMessage, JsonObject, JsonValue } from '@bufbuild/protobuf';
 
-/** Finds numbers that lose digits unless they are read as text. A string may lack its end, so that the search never starts again within it. */
+/**
+ * Matches integers that are too long for a double, and strings so as to skip them. A string's closing quote is
+ * optional, so that the search never restarts inside an unterminated one.
+ */
 const STRING_OR_LARGE = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\b\d{16,}(?![\d.eE])/g;
-/** Such a number becomes an object with this one field. As plain text, it would pass for a name or for base64. */
+/**
+ * `parseExactly` wraps each long integer in an object with this one field. As a plain string, it could be mistaken for
+ * a name or for base64.
+ */
 const DIGITS = '#digits';
-/** A number of a million digits would take seconds to read. */
+/** An integer of at most 20 digits. The limit matters, because parsing a million digits would take seconds. */
 const WHOLE_NUMBER = /^-?(?:0|[1-9]\d{0,19})$/;
-/** Either alphabet. */
+/** Base64 in the standard or the URL-safe alphabet. */
 const BASE64 = /^[\w+/-]*={0,2}$/;
 
 export function parseExactly(text: string): JsonValue {
@@ -18,12 +27,15 @@ export function parseExactly(text: string): JsonValue {
   return JSON.parse(marked) as JsonValue;
 }
 
-/** Turns what `parseExactly` gives into the bytes of a request, or throws. */
+/** Encodes the result of `parseExactly` as a protobuf request. Throws if it does not match the descriptor. */
 export function bytesOf(request: DescMessage, json: JsonValue): Uint8Array {
   return toBinary(request, fromJson(request, knownFields(request, json)));
 }
 
-/** Leaves out unknown fields and null, as etcd does. The option of `fromJson` for this would also drop a misspelt name of an enum. */
+/**
+ * Drops unknown fields and nulls, as etcd does. The corresponding option of `fromJson` would also ignore a misspelt
+ * enum value.
+ */
 function knownFields(message: DescMessage, json: JsonValue): JsonValue {
   if (!isObject(json)) return json;
   const known: JsonObject = {};
@@ -36,7 +48,7 @@ function knownFields(message: DescMessage, json: JsonValue): JsonValue {
   return known;
 }
 
-/** `fromJson` checks types, but is lax about text: it takes "" for 0, and "5=" for no bytes. */
+/** Validates one field's value more strictly than `fromJson`, which would accept "" as 0, and "5=" as empty bytes. */
 function checked(field: DescField, json: JsonValue): JsonValue {
   const digits = isObject(json) ? json[DIGITS] : undefined;
   if (isNumber(field)) return wholeNumber(field, digits ?? json);
@@ -45,7 +57,7 @@ function checked(field: DescField, json: JsonValue): JsonValue {
   return field.scalar === ScalarType.BYTES && typeof json === 'string' ? base64(field, json) : json;
 }
 
-/** etcd's messages have no fractions. */
+/** Whether a field is numeric. All numbers in etcd's messages are integers. */
 function isNumber({ scalar }: DescField): boolean {
   return scalar !== undefined && ![ScalarType.BOOL, ScalarType.STRING, ScalarType.BYTES].includes(scalar);
 }
@@ -55,7 +67,7 @@ function wholeNumber(field: DescField, json: JsonValue): JsonValue {
   throw new Error(`${field.name} must be a whole number of up to 20 digits`);
 }
 
-/** It may be broken into lines, and may lack its padding. */
+/** Validates base64 text, which may contain line breaks and may lack its padding. */
 function base64(field: DescField, given: string): string {
   const text = given.replaceAll(/[\r\n]/g, '');
   const isWhole = text.endsWith('=') ? text.length % 4 === 0 : text.length % 4 !== 1;

@@ -1,4 +1,4 @@
-/** What monitors of etcd ask for by HTTP. */
+/** etcd's HTTP endpoints for monitoring: `/version`, `/metrics`, `/health`, `/livez` and `/readyz`. */
 import { messageOf } from '../../../../shared/base/errors.ts';
 import type { Page } from '../../../../shared/rpc/exchange.ts';
 import type { Pages } from './gateway.ts';
@@ -12,12 +12,12 @@ export interface Metrics {
 }
 
 /**
- * `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. The last two
- * read as a client does.
+ * The kinds of health checks. `alive` only looks at the local state and never waits for a quorum, because restarting
+ * this learner would not bring one back. `serializable` and `linearizable` wait as a client's read would.
  */
 type HealthCheck = 'alive' | 'not stopped' | 'serializable' | 'linearizable';
 
-/** By etcd's names. */
+/** Health checks by the names that etcd gives them. */
 type Checks = Readonly<Record<string, HealthCheck>>;
 
 const LIVE: Checks = { serializable_read: 'alive' };
@@ -25,7 +25,8 @@ const READY: Checks = {
   data_corruption: 'not stopped',
   serializable_read: 'serializable',
   linearizable_read: 'linearizable',
-  // A member that etcd calls a learner serves all calls here.
+  // etcd's "learners" are non-voting members that refuse most calls. Here every member serves all calls, so this check
+  // is only a liveness check.
   non_learner: 'alive',
 };
 
@@ -41,10 +42,10 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
     '/metrics': async () => ({ type: metrics.contentType, body: await metrics.scrape() }),
     ...probePages(store.node, '/livez', LIVE),
     ...probePages(store.node, '/readyz', READY),
-    // Not async, which would keep the query while it waits.
+    // This function is not `async`, because that would keep `query` in memory during the wait.
     '/health': (query) => {
       const mayBeFull = query.getAll('exclude').includes('NOSPACE');
-      // Liveness probes use this page with `serializable`.
+      // Liveness probes pass `serializable=true`, so that form must not depend on a quorum.
       return whyUnhealthy(store.node, query.get('serializable') === 'true' ? 'alive' : 'linearizable', mayBeFull).then(
         health,
       );
@@ -52,7 +53,10 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
   };
 }
 
-/** The page of all checks but those that `?exclude` names, and below it one for each. */
+/**
+ * Builds the endpoint `root`, which runs all checks except those in `?exclude`, and an endpoint `root/NAME` for each
+ * check.
+ */
 function probePages(node: StoreNode, root: string, checks: Checks): Pages {
   const page = async (chosen: readonly [string, HealthCheck][], isVerbose: boolean): Promise<Page> => {
     const reasons = await Promise.all(chosen.map(([, check]) => whyUnhealthy(node, check, true)));
@@ -72,7 +76,7 @@ function probePages(node: StoreNode, root: string, checks: Checks): Pages {
   return pages;
 }
 
-/** Why the store fails this check; empty if it passes. */
+/** Returns why the store fails this check, or an empty string if it passes. */
 async function whyUnhealthy(node: StoreNode, check: HealthCheck, mayBeFull: boolean): Promise<string> {
   const { callMs } = node.ports.timing;
   try {

@@ -1,6 +1,7 @@
 /**
- * The series that dashboards and alerts for etcd read, under etcd's names. Each has a true equivalent here. Those of the
- * write-ahead log and of peers have none: acceptors keep the journal, and they have metrics of their own.
+ * The metrics that dashboards and alerts for etcd use, under etcd's names. Only those with a true equivalent are
+ * provided. The metrics of the write-ahead log and of peers are not, because the acceptors keep the journal and have
+ * their own metrics.
  */
 import { LATENCY_BUCKETS } from '../../../../shared/process/telemetry/metrics.ts';
 import type { CallCounts, MethodCounts, MethodKind } from '../../../../shared/rpc/call-counts.ts';
@@ -9,17 +10,20 @@ import type { StoreStatus } from '../maintenance.ts';
 import type { ServedStore } from '../served-store.ts';
 import type { Metrics } from './pages.ts';
 
-/** By number, as Go spells them. */
+/** The names of the gRPC status codes, by number, as Go spells them. */
 const CODES = [
   ...['OK', 'Canceled', 'Unknown', 'InvalidArgument', 'DeadlineExceeded', 'NotFound', 'AlreadyExists'],
   ...['PermissionDenied', 'ResourceExhausted', 'FailedPrecondition', 'Aborted', 'OutOfRange', 'Unimplemented'],
   ...['Internal', 'Unavailable', 'DataLoss', 'Unauthenticated'],
 ];
 
-/** A learner's transactions are what etcd calls commits of the backend. All its stores share them. */
+/** A learner's transactions correspond to etcd's backend commits. All of its stores share this metric. */
 const COMMITS = { own: 'synod_learner_apply_seconds', etcd: 'etcd_disk_backend_commit_duration_seconds' };
 
-/** The metrics of this store, behind those of the learner if `showsLearner`. A tenant must not see those, which tell of other stores. */
+/**
+ * Returns a store's metrics, preceded by the learner's own if `showsLearner` is set. A private store's tenant must not
+ * see those, because they reveal other stores.
+ */
 export function withEtcdSeries(
   learner: Metrics,
   store: ServedStore,
@@ -52,7 +56,8 @@ function* ofStore(store: ServedStore, status: StoreStatus, hasLeader: boolean): 
   yield* gauge('etcd_server_quota_backend_bytes', 'The quota of the store', store.settings.quotaBytes);
   yield* gauge('etcd_debugging_mvcc_watcher_total', 'Open watches', watches.length);
   yield* gauge('etcd_debugging_mvcc_slow_watcher_total', 'Watches that have not had all changes', watches.behind);
-  // The rows of a stopped log cannot be read, and the rest is needed most then.
+  // Skip the metrics that need the store's state if its log is stopped. The others must still be served, especially
+  // then.
   if (known === undefined || store.node.isStopped) return;
   const isLeader = hasLeader && status.leader() === store.identity.member;
   yield* gauge('etcd_server_is_leader', '1 at the member that Status names as the leader', Number(isLeader));

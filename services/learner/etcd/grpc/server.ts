@@ -1,4 +1,4 @@
-/** Serves one store to etcd's clients, at addresses of its own. */
+/** Serves one store to etcd clients, on the store's own ports. */
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { STORES_LOG } from '../../../../shared/machine/machines.ts';
 import { DEFAULT_STORE, isPrivate, LIMIT_FIELDS } from '../../../../shared/machine/stores.ts';
@@ -33,18 +33,18 @@ import { storeServing } from './services.ts';
 export interface StorePorts {
   readonly host: Host;
   readonly node: LearnerNode;
-  /** The version of commands that a state machine understands at all learners. */
+  /** Returns the newest command version of a state machine that all learners understand. */
   readonly versionOf: (machine: string) => number;
-  /** Other learners that answer. */
+  /** Returns the ids of the other learners that are connected. */
   readonly others: () => readonly number[];
-  /** Why this learner hears no quorum of acceptors, if so. */
+  /** Returns a message if this learner lacks a quorum of acceptors, and otherwise undefined. */
   readonly deafness: () => string | undefined;
-  /** Leases age only by `StoreNode.advance`. Default: they age in real time. */
+  /** If set, leases age only through `StoreNode.advance`, not in real time. */
   readonly virtualTime?: VirtualTime | undefined;
 }
 
 export interface VirtualTime {
-  /** Whoever advances the clock holds renewals back meanwhile. */
+  /** Wraps each lease renewal, so that the code that advances the clock can hold renewals back meanwhile. */
   readonly renewing: Renewing;
 }
 
@@ -65,10 +65,10 @@ export class StoreServer {
   readonly #own: OwnMember;
   readonly #callCounts: CallCounts = new Map();
   #entry: StoreEntry;
-  /** One for each address. */
+  /** One gRPC server for each listen address. */
   #servers: readonly RunningServer[] = [];
   #pages: readonly RunningServer[] | undefined;
-  /** False for a store that is moving here, until it has caught up. */
+  /** False while the store is moving to this learner's group and has not caught up yet. */
   #hasArrived: boolean;
   #opening: Promise<void> | undefined;
   #url: string | undefined;
@@ -125,7 +125,7 @@ export class StoreServer {
     return this.traffic.totals;
   }
 
-  /** The size of its keys and values. It is undefined while the store is not loaded here, and so is `use`. */
+  /** The size of the store's keys and values in bytes. Undefined, like `use`, until the store is loaded here. */
   get bytes(): number | undefined {
     return this.node.known?.live.events.bytes;
   }
@@ -168,13 +168,15 @@ export class StoreServer {
     return this.#url !== undefined;
   }
 
-  /** Begins to follow the store. Before, it is only known. */
+  /** Starts following the store's log and compacting it. Clients are served only after `serve`. */
   start(): void {
     this.node.start();
     this.#compact();
   }
 
-  /** Call it once the store `hasBegun`. Throws SynodError when it cannot listen. */
+  /**
+   * Starts listening for clients. Call this once `hasBegun` is true. Throws a SynodError if an address cannot be bound.
+   */
   async serve(listen: readonly ListenUrl[]): Promise<void> {
     const { host } = this.#ports;
     const store = this.#store;
@@ -193,19 +195,25 @@ export class StoreServer {
     host.log.info({ etcd, store: this.#entry.name }, 'the learner serves clients of etcd');
   }
 
-  /** The default store has further addresses with only the pages for monitors. Throws SynodError when it cannot listen. */
+  /**
+   * For the default store, serves the monitoring endpoints on the addresses of `etcd.metrics.listen`. Throws a
+   * SynodError if one cannot be bound.
+   */
   async servePages(): Promise<void> {
     const listen = this.#entry.number === DEFAULT_STORE.number ? this.#config['etcd.metrics.listen'] : undefined;
     this.#pages ??= await this.#listen(listen ?? [], { services: [], setting: '--etcd-metrics-listen' });
   }
 
-  /** The other learners of the store's group that answer. */
+  /** Returns the ids of the other connected learners that own this store. */
   #otherHolders(): number[] {
     const { node, others } = this.#ports;
     return others().filter((learner) => node.placement.isOwnedBy(learner, this.node.log));
   }
 
-  /** The learners of a store's former groups stay among its members, and clients are not told of them. */
+  /**
+   * Whether to show a member to clients. The learners of a store's former groups remain in its member list, but no
+   * longer serve it.
+   */
   #isHolder({ name }: { readonly name: string }): boolean {
     const learner = learnerNamed(name);
     return (
@@ -229,7 +237,7 @@ export class StoreServer {
     };
   }
 
-  /** At all addresses, or at none. */
+  /** Listens on all the addresses. If one fails, closes the others and throws. */
   async #listen(
     listen: readonly ListenUrl[],
     serving: Pick<ServeOptions, 'services' | 'setting' | 'opening'>,
@@ -261,7 +269,7 @@ export class StoreServer {
     await Promise.all(servers.map((each) => host.endClients(each, host.timing.tickMs)));
   }
 
-  /** Other limits count from now on. */
+  /** Applies changed limits, or a changed certificate authority, from the list of stores. */
   limit(entry: StoreEntry): void {
     const before = this.#entry;
     if (LIMIT_FIELDS.every((limit) => entry[limit] === before[limit]) && entry.ca === before.ca) return;
@@ -271,7 +279,7 @@ export class StoreServer {
     this.#compact();
   }
 
-  /** Ends the store at this learner while the learner goes on. */
+  /** Closes the store's ports and stops it, while the learner keeps running. */
   async end(): Promise<void> {
     await this.#close([...this.#servers, ...(this.#pages ?? [])]);
     this.stop();
@@ -283,7 +291,10 @@ export class StoreServer {
     this.node.stop();
   }
 
-  /** Clients find the other members of a store by these addresses. To be called now and then. */
+  /**
+   * Records this learner's URL in the store's member list, from which clients discover their endpoints. Call this
+   * periodically.
+   */
   async publish(): Promise<void> {
     const { node, url } = this;
     if (url === undefined || this.#isPublishing || this.#ports.node.followed.stopOf(node.log) !== undefined) return;
@@ -300,16 +311,22 @@ export class StoreServer {
     }
   }
 
-  /** Nobody may see a revision that a deleted store had. And a client must not be sent to a learner that is still copying the store. */
+  /**
+   * Whether the store may be served. It must have reached its first revision, so that clients never see a revision that
+   * a deleted store had, and it must not still be moving here.
+   */
   get hasBegun(): boolean {
     const { from } = this.#entry;
     if (!this.#hasArrived) return false;
-    // Revisions never fall, so what is known here is enough. The default store is served also where it cannot be read,
-    // and says why.
+    // Revisions never decrease, so the local state is enough to decide. The default store is served even if it is
+    // unreadable, so that clients get the reason.
     return from === DEFAULT_STORE.from || (this.node.known?.head.revision ?? 0) >= from;
   }
 
-  /** Raises the revision to the first one of this store. Throws SynodError when the cluster does not decide. */
+  /**
+   * Catches up, and raises the revision to the store's first one if necessary. Throws a SynodError if there is no
+   * quorum.
+   */
   async begin(): Promise<void> {
     await this.node.ready();
     this.#hasArrived = true;
@@ -328,18 +345,24 @@ export class StoreServer {
     this.#stopCompacting = new Compactor(this.node, this.#ports.host.clock, kept, this.#seen).start();
   }
 
-  /** A compaction counts at all learners, so one that is behind in the list of stores must not go by earlier limits. */
+  /**
+   * Checks with a quorum that the store's history limits are unchanged. A compaction affects all learners, so one whose
+   * list of stores is stale must not use old limits.
+   */
   async #isCurrent({ number, keepMs, keepRevisions }: StoreEntry): Promise<boolean> {
     if (number === DEFAULT_STORE.number) return true;
     const { node, others } = this.#ports;
-    // A list that no learner has gets no newer limits, and the store must not fill up meanwhile.
+    // If the list of stores is lost at all learners, the limits cannot change. Compact by the known ones once the store
+    // is half full, so that it does not fill up.
     if (node.followed.stopOf(STORES_LOG) !== undefined)
       return this.node.state.live.events.bytes >= this.quotaBytes / 2 && node.missing.isLost(STORES_LOG, others());
     const now = await this.#entryNow();
     return now !== undefined && now.keepMs === keepMs && now.keepRevisions === keepRevisions;
   }
 
-  /** This store in the list that a quorum has; undefined if it was deleted. */
+  /**
+   * Returns this store's entry after a linearizable read of the list of stores, or undefined if the store was deleted.
+   */
   async #entryNow(): Promise<StoreEntry | undefined> {
     const { node, host } = this.#ports;
     await node.logs.of(STORES_LOG).barrier(host.timing.callMs);
@@ -347,7 +370,7 @@ export class StoreServer {
   }
 
   async #quotaNow(): Promise<number> {
-    // While the log that says which stores there are is stopped here, the known quota holds.
+    // Use the known quota for the default store, and while the log of the list of stores is stopped here.
     const isKnown =
       this.#entry.number === DEFAULT_STORE.number || this.#ports.node.followed.stopOf(STORES_LOG) !== undefined;
     const now = isKnown ? undefined : await this.#entryNow();
@@ -361,7 +384,8 @@ export class StoreServer {
       onNoSpace: (cause) => {
         this.#ports.host.log.warn({ store: this.#entry.name }, NO_SPACE[cause]);
       },
-      // No audit line, which has no limit: while a store has no users, every client may ask for these.
+      // Do not log this as an audit line. Those are not rate limited, and any client may make these requests while
+      // authentication is off.
       onManaging: (change, user, { caller, peer }) => {
         this.#ports.host.log.info(
           { store: this.#entry.name, change, user, by: caller?.name, peer },

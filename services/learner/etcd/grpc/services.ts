@@ -1,4 +1,4 @@
-/** All that a store serves by gRPC. */
+/** The gRPC services and server options of a store's port. */
 import type { ServeOptions } from '../../../../shared/rpc/serve.ts';
 import { authService } from '../auth.ts';
 import { changesService } from '../changes.ts';
@@ -15,7 +15,10 @@ import type { ServedStore } from '../served-store.ts';
 import { storeStatusOf } from '../errors.ts';
 import { watchService } from '../watch.ts';
 
-/** As in etcd, whose clients tell a message above this from a request that is too large. */
+/**
+ * Maximum size of a gRPC message, as in etcd. Clients distinguish this error from "request is too large", whose limit
+ * is lower.
+ */
 const MESSAGE_BYTES_MAX = 2 * 1024 * 1024;
 
 export function storeServing(
@@ -37,9 +40,10 @@ export function storeServing(
       changesService(store),
     ],
     toStatus: storeStatusOf,
-    // Locks are waited for as long as their callers wait.
+    // Impose no deadline, because a call may wait for a lock for as long as its client wants.
     deadlineMs: Infinity,
-    // Clients of etcd spread by themselves, and a quiet watch that ends may find its revision compacted.
+    // Never close old connections. etcd clients balance their own load, and an idle watch that had to reconnect might
+    // find its revision compacted.
     connectionAgeMsMax: Infinity,
     messageBytesMax: MESSAGE_BYTES_MAX,
   };

@@ -2,12 +2,15 @@
 import type { Metrics } from '../../../../shared/process/telemetry/metrics.ts';
 import type { StoreServer } from './server.ts';
 
-/** What is read of a store that this learner serves. */
+/** The parts of a store's server that the metrics read. */
 type Measured = Pick<StoreServer, 'entry' | 'quotaBytes' | 'use' | 'bytes' | 'calls'>;
 
-/** A learner may hold 1,000 stores. The oldest have series of their own, and the others are added up under `OTHERS`. */
+/**
+ * Only the oldest stores, up to this many, get their own series. A learner may hold 1,000, so the rest are summed under
+ * `OTHERS`.
+ */
 const NAMED_MAX = 100;
-/** No store can have this name. */
+/** The label for the sum of the remaining stores. It is not a valid store name. */
 const OTHERS = '(others)';
 
 const SERIES: readonly (readonly [name: string, help: string, read: (server: Measured) => number | undefined])[] = [

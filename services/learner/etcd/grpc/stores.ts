@@ -1,6 +1,6 @@
 /**
- * The stores that this learner serves: those of its group, among the one that every cluster has and those that people
- * created (`shared/machine/stores.ts`). Each has a port of its own.
+ * Starts and stops a server for each store that is placed in this learner's group. The stores are the default one and
+ * those that operators created (`shared/machine/stores.ts`). Each has its own port.
  */
 import type { Outcome } from '../../../../shared/kv/apply.ts';
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
@@ -29,30 +29,35 @@ import type { SharedPorts, StorePorts } from './server.ts';
 const PORT_MAX = 65_535;
 const DEFAULT_LOG = storeLog(DEFAULT_STORE.number);
 
-/** The addresses of the default store. */
+/** The listen addresses of the default store. Other stores add their port offset to them. */
 type Listen = readonly ListenUrl[];
 
 export class Stores {
   readonly #config: LearnerConfig;
   readonly #ports: SharedPorts;
-  /** By log. */
+  /** The server of each store that this learner follows, by the name of its log. */
   readonly #servers = new Map<string, StoreServer>();
   /** The stores of all groups, by log. */
   #all: ReadonlyMap<string, StoreEntry> = new Map([[DEFAULT_LOG, DEFAULT_STORE]]);
-  /** Stores that cannot be served here, by log, and why. */
+  /** The reason for each store that cannot be served here, by log. */
   readonly #failed = new Map<string, string>();
-  /** Stores that wait for a quorum before they can be served. */
+  /**
+   * The stores for which `StoreServer.begin` is running. It needs a quorum, and must finish before a store is served.
+   */
   readonly #beginning = new Set<StoreServer>();
-  /** Logs of deleted stores that could not be ended, and were warned of. */
+  /** The logs of deleted stores that could not be ended, and for which a warning was already logged. */
   readonly #unended = new Set<string>();
-  /** What the servers are as of: slots of the log that says which stores there are. −1: something is left to do. */
+  /** The position in the stores log up to which the servers have been updated, or −1 if another update is needed. */
   #seen = -1;
-  /** Kept for a moment during an update: a start would otherwise read the members of all stores once for each store. */
+  /**
+   * The other learners' URLs, cached during an update. Otherwise startup would read all stores' member lists once for
+   * each store.
+   */
   #claims: { readonly at: number; readonly all: readonly Claim[] } | undefined;
   #isUpdating = false;
   #isEnding = false;
   #isStopped = false;
-  /** Undefined until the start is complete. */
+  /** Stops listening to the stores log. Undefined until `start` has made its first update. */
   #unlisten: (() => void) | undefined;
 
   constructor(config: LearnerConfig, ports: StorePorts) {
@@ -61,7 +66,7 @@ export class Stores {
     this.#ports = {
       ...ports,
       secrets: new Secrets(nodeCryptography),
-      // All that the learner has left of it.
+      // Watches may use all of the `state` budget that the node has not claimed.
       watchMemory: state.share('watches', state.max),
       isBehindOthers: (log) => this.#isBehindOthers(log),
       renewing: ports.virtualTime?.renewing,
@@ -110,8 +115,8 @@ export class Stores {
   }
 
   /**
-   * Without `listen`, nothing is served, but the logs of deleted stores are
-   * still ended. Rejects with UNAVAILABLE if it cannot be bound for another reason than that its port is in use.
+   * Starts serving the stores. Without `listen` none is served, but the logs of deleted stores are still ended. Rejects
+   * with UNAVAILABLE if an address cannot be bound, unless its port is merely in use.
    */
   async start(listen: Listen | undefined): Promise<void> {
     const { host, node } = this.#ports;
@@ -120,8 +125,8 @@ export class Stores {
       await server.servePages();
       await server.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
-        // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later,
-        // so a supervisor should start the learner again.
+        // A port that is in use is retried later. Any other bind failure ends the process, as UNAVAILABLE so that a
+        // supervisor restarts it, because the address may appear later.
         if (error.code === 'FAILED_PRECONDITION' || error.reason === 'address-missing')
           throw new SynodError('UNAVAILABLE', error.message, 'none', error);
       });
@@ -136,7 +141,8 @@ export class Stores {
       host.clock,
     );
     host.every(host.timing.tickMs, () => {
-      // A log that no learner has shows only after the acceptors have named it. Its store may be deleted.
+      // Update again if a store's log is missing and has no server. The log becomes known only when acceptors list it,
+      // and may belong to a deleted store that must be ended.
       if (lacking().some((log) => !this.#servers.has(log))) this.#seen = -1;
       void this.#update(listen);
       for (const server of this.#servers.values()) {
@@ -146,13 +152,13 @@ export class Stores {
     });
   }
 
-  /** A new list of members may place stores in other groups. */
+  /** Call this for each new list of members, which may move stores between groups. */
   onMembers(): void {
     this.#seen = -1;
     if (this.#unlisten !== undefined) void this.#update(this.#config['etcd.listen']);
   }
 
-  /** Resolves once this learner has every store that a quorum knows of. Rejects if it reaches none. */
+  /** Resolves once this learner has applied the current list of stores. Rejects if it cannot reach a quorum. */
   async catchUp(): Promise<void> {
     const { node, host } = this.#ports;
     await node.logs.of(STORES_LOG).barrier(host.timing.callMs);
@@ -174,8 +180,8 @@ export class Stores {
   }
 
   /**
-   * Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, when no proposer
-   * is known yet.
+   * Starts and stops servers to match the list of stores. Whatever fails is retried by a later call. `mayPropose` is
+   * false during startup, when no proposer is known yet.
    */
   async #update(listen: Listen | undefined, mayPropose = true): Promise<void> {
     const { replica, followed, placement } = this.#ports.node;
@@ -184,8 +190,8 @@ export class Stores {
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
     this.#isUpdating = true;
     try {
-      // While the log that says which stores there are is stopped here, the known ones go on: after a start, only the
-      // default one. Its healthy rows are not used, because the port of one may belong to another store by now.
+      // While the stores log is stopped here, keep serving the stores already known; after a restart that is only the
+      // default store. The stopped log's rows may be stale, and a port in them may belong to another store by now.
       const isKnown = followed.stopOf(STORES_LOG) === undefined;
       const list: Omit<StoresList, 'changes'> = isKnown
         ? (decodeJson(replica.ask(STORES_LOG, encodeJson({}))) as StoresList)
@@ -210,7 +216,7 @@ export class Stores {
       isDone = mayPropose && this.#endDeleted(wanted, list.last) && isDone;
       this.#seen = isDone && members === replica.known.members() ? slots : -1;
     } catch (error) {
-      // The log that says which stores there are has just stopped.
+      // A SynodError means that the stores log has just stopped. The next update handles that.
       if (!(error instanceof SynodError)) throw error;
     } finally {
       this.#claims = undefined;
@@ -252,7 +258,7 @@ export class Stores {
       const url = server.urlAt(own);
       if (this.#config['etcd.url'] !== undefined && !URL.canParse(url))
         throw new SynodError('FAILED_PRECONDITION', `its address would be ${url}: choose a lower port in etcd.url`);
-      // The port of the default store is the operator's choice.
+      // Check that no other learner uses this URL, except for the default store, whose port the operator chose.
       if (entry.port !== 0 && highest !== 0) this.#requireUnclaimed(url, entry, all);
       if (!server.hasBegun) {
         void this.#begin(server, listen);
@@ -269,7 +275,8 @@ export class Stores {
   }
 
   /**
-   * Nobody waits for this: a store whose log is lost never begins, and must hold up neither the others nor the start.
+   * Runs `StoreServer.begin` in the background. It never succeeds for a store whose log is lost, and that must block
+   * neither other stores nor startup.
    */
   async #begin(server: StoreServer, listen: Listen): Promise<void> {
     if (this.#beginning.has(server)) return;
@@ -277,14 +284,16 @@ export class Stores {
     try {
       await server.begin();
     } catch (error) {
-      // Another learner may have begun it meanwhile. And the copy of a store that moves here may take long, which is no failure.
+      // Report the failure only if it matters. Another learner may have begun the store meanwhile, and a store that is
+      // moving here may take long to copy.
       const isMoving = !this.#ports.node.placement.owns(server.node.log);
       if (!this.#isStopped && !isMoving && !server.isServed && this.#servers.get(server.node.log) === server)
         this.#fail(server, error);
       return;
     } finally {
       this.#beginning.delete(server);
-      // The store may have been deleted before its log had this first entry.
+      // Force another update: the store may have been deleted before this first entry created its log, which must then
+      // be ended.
       this.#seen = -1;
     }
     await this.#update(listen);
@@ -298,12 +307,12 @@ export class Stores {
   }
 
   /**
-   * The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store
-   * here.
+   * Throws if another learner serves a different store at this URL. A learner on the same host frees its port while it
+   * restarts, and if this learner took it, that learner's clients would write to the wrong store.
    */
   #requireUnclaimed(url: string, { number }: StoreEntry, all: ReadonlyMap<string, StoreEntry>): void {
     const { clock, timing } = this.#ports.host;
-    // The time is taken afterwards: if reading takes long, the next store must not read again.
+    // Take the timestamp after reading, so that a slow read does not expire the cache before the next store uses it.
     if (this.#claims === undefined || clock.now() - this.#claims.at >= timing.tickMs)
       this.#claims = { all: presentClaims(this.#readClaims(all)), at: clock.now() };
     const other = this.#claims.all.find(({ entry, urls }) => entry.number !== number && urls.includes(url));
@@ -326,12 +335,12 @@ export class Stores {
   }
 
   /**
-   * The logs of deleted stores are ended: their values go, and nobody can write to them any more. Any learner may be
-   * the first. True if none is left.
+   * Starts ending the logs of deleted stores, which removes their data and blocks further writes. Every learner tries
+   * this. Returns true if no such log is left.
    */
   #endDeleted(wanted: ReadonlyMap<string, StoreEntry>, last: number): boolean {
     const { node } = this.#ports;
-    // A store with a higher number is one that this learner has not heard of yet.
+    // A log with a number above `last` is not deleted: it belongs to a new store that this learner does not know yet.
     const isDeleted = (log: string): boolean => !wanted.has(log) && (storeNumber(log) ?? Infinity) <= last;
     const deleted = [...new Set([...node.replica.names(), ...node.missing.all()])].filter(isDeleted);
     if (deleted.length === 0) this.#unended.clear();
@@ -340,7 +349,8 @@ export class Stores {
   }
 
   /**
-   * Nobody waits for this: the log of limits may take no command for long, and stores must open and close meanwhile.
+   * Proposes the end of these logs, in the background. The retention log may be unavailable for a long time, and stores
+   * must still open and close meanwhile.
    */
   async #end(logs: readonly string[]): Promise<void> {
     const { node, host, versionOf } = this.#ports;
