@@ -23,18 +23,18 @@ const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
 
 /** The TLS settings for the ports on which stores serve etcd clients. */
 const storeTlsSettings = {
-  'etcd.cert': file("the certificate that stores show, with its intermediates (etcd's --cert-file; default: tls.cert)"),
+  'etcd.cert': file("the server certificate of the stores, with its intermediates (etcd's --cert-file; default: tls.cert)"),
   'etcd.key': file("the private key of etcd.cert (etcd's --key-file)"),
   'etcd.ca': file("with etcd.cert: the authorities that sign the certificates of clients (etcd's --trusted-ca-file)"),
   'etcd.crl': file("a list of revoked certificates of clients, in DER or PEM (etcd's --client-crl-file)"),
   'etcd.clients': optional(
     choice(STORE_CLIENTS, {
       describe:
-        "with etcd.cert. certificate (default): clients show one, and its common name is their user (etcd's --client-cert-auth); trusted: it names no user; anybody: they need none",
+        "how clients authenticate if etcd.cert is set. certificate (default): a client certificate is required, and its common name is the user (etcd's --client-cert-auth); trusted: one is required, but does not select a user; anybody: none is required",
     }),
   ),
   'etcd.tls.min': choice(['TLS1.2', 'TLS1.3'], {
-    describe: "the oldest TLS that stores take (etcd's --tls-min-version)",
+    describe: "the oldest TLS version that stores accept (etcd's --tls-min-version)",
     default: 'TLS1.2',
   }),
   'etcd.ciphers': optional(
@@ -69,7 +69,7 @@ export const learnerSettings = z
     data: dataFolder,
     group: optionalOrEmpty(
       text({
-        describe: 'the group of this learner, which holds only the stores that are placed there (default: default)',
+        describe: 'the group of this learner; it holds only the stores that are placed in that group (default: default)',
         pattern: GROUP_NAME,
         must: GROUP_FORM,
       }),
@@ -78,13 +78,13 @@ export const learnerSettings = z
       text({ describe: 'a JavaScript module with state machines of your own, the same at all learners', form: 'FILE' }),
     ),
     'apply.interval': duration({
-      describe: 'how often applied values are written to disk, and sooner if there are many; reads do not wait for it',
+      describe: 'the longest time before applied values are written to disk; reads do not wait for that write',
       default: '500ms',
       min: 1,
     }),
     'check.interval': duration({
       describe:
-        'how often everything on disk is read, slowly, to find damage, the first time at the start; a damaged log is copied from another learner',
+        'how often a background scan checks all data on disk, beginning at startup; a damaged log is copied from another learner',
       default: '24h',
       min: 1_000,
     }),
@@ -97,47 +97,47 @@ export const learnerSettings = z
     'etcd.metrics.listen': optional(
       listenUrls({
         describe:
-          "further addresses or URLs, with only the metrics and health pages of the default store (etcd's --listen-metrics-urls)",
+          "additional addresses or URLs that serve only the default store's metrics and health endpoints (etcd's --listen-metrics-urls)",
       }),
     ),
     ...storeTlsSettings,
     'etcd.url': optional(
       httpUrl({
         describe:
-          'where clients of etcd reach this learner, HOST:PORT or a URL; needed if etcd.listen is 0.0.0.0 (default: the first of etcd.listen beyond loopback)',
+          'where clients of etcd reach this learner, HOST:PORT or a URL; needed if etcd.listen is 0.0.0.0 (default: the first address in etcd.listen that is not loopback)',
       }),
     ),
     'etcd.insecure': yesNo({
       describe:
-        'allow stores without TLS beyond loopback (and use none, unless etcd.cert or https:// says so), so that whoever reaches them is a client: behind a proxy that ends TLS, or at a port of a container that is published on loopback',
+        'serve stores without TLS even on addresses other than loopback, unless etcd.cert is set or the URL begins with https://. Anyone who can connect is then a client, so use it only behind a proxy that terminates TLS, or on a container port that is published on loopback',
       default: 'false',
     }),
     'store.quota': size({
-      describe: 'the size of the keys and values of a store, old revisions included, above which it takes no more',
+      describe: 'the maximum size of a store's keys and values, including old revisions; a full store refuses writes that add data',
       default: '2GiB',
       min: 1024 * 1024,
     }),
     'store.keep.time': optional(
       duration({
-        describe: 'how long the earlier revisions of a store can be read; without it, until a client compacts them',
+        describe: 'compact revisions of a store that are older than this (default: keep them until a client compacts)',
         min: 1_000,
         max: KEEP_MS_MAX,
       }),
     ),
     'store.keep.revisions': optional(
       integer({
-        describe: 'the same by their number; with both, a revision stays as long as one of them wants it',
+        describe: 'compact all but the latest N revisions of a store; if store.keep.time is set too, a revision stays until both allow its removal',
         min: 1,
         max: Number.MAX_SAFE_INTEGER,
       }),
     ),
     'store.lease.min': duration({
-      describe: 'the shortest time that a lease lives; shorter ones are raised to it',
+      describe: 'the minimum TTL of a lease; a shorter TTL is raised to this',
       default: '2s',
       min: 1_000,
     }),
     'store.progress': duration({
-      describe: 'how often a watch that wants it hears that nothing has happened',
+      describe: 'the interval of progress notifications for idle watches that request them',
       default: '5s',
       min: 100,
     }),

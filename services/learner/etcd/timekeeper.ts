@@ -1,34 +1,35 @@
 /**
- * What this learner knows of the time that the clock of a store has not counted yet. A command can advance the clock
- * only from what it shows, and then the measurement begins anew: when this learner proposed the command that moved it,
- * or else when the learner applied that command.
+ * Measures the real time that a store's lease clock has not counted yet (see `shared/kv/lease-clock.ts`). Each advance
+ * of the clock restarts the measurement: from when this learner proposed the advance, or, if another learner did, from
+ * when this one applied it.
  *
- * So a learner that was not the last to move the clock would lose the time until it heard of that. It leaves the clock
- * to the other one, and takes over once that has been silent for a while.
+ * A learner that follows another's advance therefore misses the time that the command was in flight. To lose as little
+ * time as possible, it leaves the clock to that other learner, and takes over only after a period of silence.
  */
 import type { Head } from '../../../shared/kv/head.ts';
 import type { Advance } from '../../../shared/kv/lease-clock.ts';
 
-/** After so long a learner moves a clock that another one moved last. Milliseconds. */
+/** A learner takes over the clock if another learner advanced it last, at least this many milliseconds ago. */
 const SILENCE_MS = 300;
 
 export class Timekeeper {
   #clock: number | undefined;
-  /** When the clock showed that, or earlier than this. */
+  /** The local time from which the next advance counts. The store's clock accounts for no time after it. */
   #since = 0;
-  /** Whether this learner was the last to move it. */
+  /** Whether this learner proposed the last advance. */
   #isOwn = false;
   /**
-   * Leases that began without an advance of their own, when the last of them was seen, and how much time from before it
-   * they allow for.
+   * State for leases that were granted or renewed by a command that did not advance the clock: their count
+   * (`Head.unmoved`), when this learner saw the latest, and the extra milliseconds that it was given to cover earlier
+   * uncounted time.
    */
   #unmoved = 0;
   #unmovedAt = -Infinity;
   #allowance = 0;
-  /** No time before that may be counted by the next advance. */
+  /** The next advance must not count time before this moment, or such a lease could expire early. */
   #floor = -Infinity;
 
-  /** The clock of the store as it is applied here, after each command. */
+  /** Records the store's clock. Call this after each applied command. */
   see({ clock, unmoved, stepMax }: Pick<Head, 'clock' | 'unmoved' | 'stepMax'>, now: number): void {
     if (clock !== this.#clock) {
       const counted = clock - (this.#clock ?? 0);
@@ -43,26 +44,26 @@ export class Timekeeper {
     this.#allowance = stepMax;
   }
 
-  /** This learner's command moved the clock to `clock`, and all time until then is counted (`advance`). */
+  /** Records that this learner's command has advanced the clock to `clock`, counting the local time up to `until`. */
   moved(clock: number, until: number): void {
     if (clock !== this.#clock) return;
     this.#since = Math.min(this.#since, Math.max(until, this.#floor));
     this.#isOwn = true;
   }
 
-  /** Milliseconds that the clock has not counted. */
+  /** Returns the milliseconds that the store's clock has not counted yet. */
   elapsed(now: number): number {
     return this.#clock === undefined ? 0 : Math.max(0, now - this.#since);
   }
 
-  /** Whether it is up to this learner to move the clock. */
+  /** Whether this learner should advance the clock: it did so last, or the learner that did has gone silent. */
   isDue(now: number): boolean {
     return this.#isOwn || this.elapsed(now) >= SILENCE_MS;
   }
 
   /**
-   * What a command says. `until`: the time up to which it counts: commands have whole milliseconds, and the rest must
-   * not be lost.
+   * Returns the advance for the next command. Commands carry whole milliseconds, so `until` is the local time up to
+   * which this one counts, and the remainder is carried over.
    */
   advance(now: number): Advance & { readonly until: number } {
     const elapsed = this.elapsed(now);
