@@ -4,16 +4,24 @@ import type { Configuration } from './configuration.ts';
 
 export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
 
-type Words = Readonly<Record<'en' | 'zh', string>>;
+/** The verb for each kind of difference, in the order in which a summary lists them. */
+const VERBS = [
+  ['disk', 'replace'],
+  ['moves', 'move'],
+  ['joins', 'add'],
+  ['leaves', 'remove'],
+  ['quorum', 'set the quorum system'],
+] as const;
 
-/** In the order in which a change names them. */
-const STEPS: Readonly<Record<Difference, Words>> = {
-  disk: { en: 'replace', zh: '替换接受者' },
-  moves: { en: 'move', zh: '迁移接受者' },
-  joins: { en: 'add', zh: '添加接受者' },
-  leaves: { en: 'remove', zh: '移除接受者' },
-  quorum: { en: 'set the quorum system', zh: '设置法定人数系统' },
-};
+/** One item in the summary of a change. The phrases are a closed set, so that the console can translate them. */
+export interface ChangeItem {
+  readonly phrase:
+    | (typeof VERBS)[number][1]
+    | 'the first, from the settings'
+    | 'change not known'
+    | 'the same acceptors and quorum system';
+  readonly acceptor?: number | undefined;
+}
 
 interface Step {
   readonly kind: Difference;
@@ -47,21 +55,19 @@ export function differencesOf(present: Configuration, successor: Configuration):
  * so they are shown only as a remark.
  */
 export function changeText(history: readonly Configuration[], next: Configuration): string {
-  return changeWords(history, next).en;
+  return summarizeChange(history, next)
+    .map(({ phrase, acceptor }) => (acceptor === undefined ? phrase : `${phrase} ${acceptor}`))
+    .join(', ');
 }
 
-/** The same in both languages of the console. */
-export function changeWords(history: readonly Configuration[], next: Configuration): Words {
-  if (next.number === 1) return { en: 'the first, from the settings', zh: '第一个配置，来自设置' };
+/** Returns the items that `changeText` joins. */
+export function summarizeChange(history: readonly Configuration[], next: Configuration): ChangeItem[] {
+  if (next.number === 1) return [{ phrase: 'the first, from the settings' }];
   const previous = history.find(({ id }) => id === next.previous);
-  if (previous === undefined) return { en: 'change not known', zh: '变更内容未知' };
+  if (previous === undefined) return [{ phrase: 'change not known' }];
   const differences = differencesOf(previous, next);
-  if (differences.length === 0) return { en: 'the same acceptors and quorum system', zh: '接受者和法定人数系统不变' };
-  const stepsIn = (language: keyof Words): string[] =>
-    Object.entries(STEPS).flatMap(([kind, { [language]: step }]) =>
-      differences
-        .filter((each) => each.kind === kind)
-        .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${acceptor}`)),
-    );
-  return { en: stepsIn('en').join(', '), zh: stepsIn('zh').join('，') };
+  if (differences.length === 0) return [{ phrase: 'the same acceptors and quorum system' }];
+  return VERBS.flatMap(([kind, phrase]) =>
+    differences.filter((each) => each.kind === kind).map(({ acceptor }) => ({ phrase, acceptor })),
+  );
 }

@@ -1,41 +1,70 @@
-/** Parts of sentences, in the two languages of the console. `synodctl` takes the English. */
+/** Building blocks for sentences in English and Chinese. The console shows both languages, and `synodctl` only English. */
+import { createTranslator } from '../base/translation.ts';
+import type { Language, Text } from '../base/translation.ts';
 import type { Who } from './member.ts';
 import { cutTo, showLine, showName } from './text.ts';
+import { CHINESE, SPACES_BEFORE_PUNCTUATION } from './zh.ts';
 
-export type Language = 'en' | 'zh';
-export type Text = Readonly<Record<Language, string>>;
+export type { Language, Text };
 
 export const ROLE_ORDER = ['proposer', 'acceptor', 'learner'] as const;
-export const ROLES_ZH = { proposer: '提议者', acceptor: '接受者', learner: '学习者', client: '客户端' } as const;
 
-/** Without `zh`: what cannot be translated, such as a name or a member's own words. */
-export function text(en: string, zh = en): Text {
-  return { en, zh };
+/** Looks up a text in the catalogue of shared/ops. The console's server and page have their own catalogues. */
+export const text = createTranslator(CHINESE);
+
+/** Wraps a string that is the same in both languages, such as a name or a member's error message. */
+export function verbatim(words: string): Text {
+  return { en: words, zh: words };
 }
 
 export function inBoth(words: (language: Language) => string): Text {
-  return text(words('en'), words('zh'));
+  return { en: words('en'), zh: words('zh') };
 }
 
-/** `acceptor 2`, or `acceptors 1, 2 and learner 1` */
+export function joinTexts(parts: readonly Text[], separator = verbatim('')): Text {
+  return inBoth((language) => parts.map((part) => part[language]).join(separator[language]));
+}
+
+/** Joins items with commas: `1, 2, 3`. */
+export function listText(items: readonly (string | number)[]): Text {
+  return joinTexts(items.map(String).map(verbatim), text(', |between list items'));
+}
+
+/** Joins whole sentences, and skips the empty ones. */
+export function paragraph(...sentences: readonly Text[]): Text {
+  return joinTexts(
+    sentences.filter(({ en }) => en !== ''),
+    text(' |between sentences'),
+  );
+}
+
+export function roleName(role: Who['role'] | 'client'): Text {
+  return text(role);
+}
+
+/** Names members, grouped by role: `acceptor 2`, or `acceptors 1, 2 and learner 1`. */
 export function nameOf(...members: readonly Who[]): Text {
   const groups = ROLE_ORDER.flatMap((role) => {
     const ids = members.flatMap((member) => (member.role === role ? member.id : [])).sort((a, b) => a - b);
     if (ids.length === 0) return [];
-    return text(`${role}${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`, `${ROLES_ZH[role]} ${ids.join('、')}`);
+    return text(ids.length > 1 ? '{role}s {ids}' : '{role} {ids}', { role: roleName(role), ids: listText(ids) });
   });
-  return text(groups.map(({ en }) => en).join(' and '), groups.map(({ zh }) => zh).join(' 和'));
+  return joinTexts(groups, text(' and '));
 }
 
-/** With a capital letter and a full stop, and without the spaces that names leave before Chinese punctuation. */
-export function sentence(en: string, zh: string): Text {
-  const end = en.endsWith('.') ? '' : '.';
-  return text(`${en.charAt(0).toUpperCase()}${en.slice(1)}${end}`, `${zh}。`.replaceAll(/ +(?=[，。；：、）])/g, ''));
+export function capitalize({ en, zh }: Text): Text {
+  return { en: en.charAt(0).toUpperCase() + en.slice(1), zh };
 }
 
-/** What a member said, harmless and of a bounded length. */
-export function quoted(said: string): string {
-  return cutTo(showLine(said), 300);
+/** Turns a clause into a sentence, with a capital letter and a full stop. */
+export function sentence(clause: Text): Text {
+  const { en, zh } = joinTexts([{ ...clause, en: clause.en.replace(/\.$/, '') }, text('.|full stop')]);
+  return capitalize({ en, zh: zh.replaceAll(SPACES_BEFORE_PUNCTUATION, '') });
+}
+
+/** Makes a member's message safe to show on one line, and cuts it to 300 characters. */
+export function quoted(message: string): string {
+  return cutTo(showLine(message), 300);
 }
 
 export function logName(log: string): string {

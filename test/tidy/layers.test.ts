@@ -39,17 +39,20 @@ const OUTSIDE: Readonly<Record<string, RegExp>> = {
 const LAUNCHED = /^services\/(?!cli\/)\w+\/(?!main\.ts)/;
 
 const API = 'services/console/api/';
+const TRANSLATION = 'shared/base/translation.ts';
 const PAGE = 'services/console/page/';
 /** What is bundled into the page. An installed package does not have them, so no server may need them. */
 const OF_THE_PAGE = /^preact(\/|$)/;
 
-/** The page runs in a browser and the rest in Node. They share only `api/`. */
+/** The page runs in a browser and the rest in Node. They share only `api/` and the translation mechanism. */
 function consoleFault({ from, to, local }: Import): string | undefined {
   if (from.startsWith(API)) return to.startsWith(API) ? undefined : `${from} imports ${to}: api imports only api`;
   const isOfThePage = local ? to.startsWith(PAGE) : OF_THE_PAGE.test(to);
   if (!from.startsWith(PAGE)) return isOfThePage ? `${from} imports ${to}: only the page may` : undefined;
-  const isAllowed = isOfThePage || to === 'diff' || to.startsWith(API);
-  return isAllowed ? undefined : `${from} imports ${to}: the page imports only api, page, preact and diff`;
+  const isAllowed = isOfThePage || to === 'diff' || to === TRANSLATION || to.startsWith(API);
+  return isAllowed
+    ? undefined
+    : `${from} imports ${to}: the page imports only api, page, ${TRANSLATION}, preact and diff`;
 }
 
 function roomOf(path: string): { readonly top: string; readonly room: string } {

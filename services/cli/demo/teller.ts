@@ -10,7 +10,8 @@ import { jsonLine } from '../../../shared/ops/trace/recording.ts';
 import type { Row } from '../../../shared/ops/trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
 import type { Verdict } from '../../../shared/ops/demo/claims.ts';
-import type { Teller, Words } from '../../../shared/ops/demo/teller.ts';
+import type { Teller } from '../../../shared/ops/demo/teller.ts';
+import type { Text } from '../../../shared/ops/language.ts';
 
 const COLUMNS = 80;
 const BOLD = 1;
@@ -44,17 +45,17 @@ export class TerminalTeller implements Teller {
     this.#chart = new TextChart(options.lanes, COLUMNS, io.color ?? false);
   }
 
-  title({ en: text }: Words): void {
+  title({ en: text }: Text): void {
     this.#say({ title: text }, ['', this.#paint(BOLD, text)]);
   }
 
   /** A scene begins. Says what will be done, before it is done. */
-  scene({ en: text }: Words): void {
+  scene({ en: text }: Text): void {
     const head = this.#paint(GRAY, this.#chart.head());
     this.#say({ scene: text }, ['', ...wrap(`${++this.#scenes}. ${text}`, ''), '', head], readingMs(text));
   }
 
-  say({ en: text }: Words): void {
+  say({ en: text }: Text): void {
     this.#say({ text }, wrap(text, '   '), readingMs(text));
   }
 
@@ -69,7 +70,7 @@ export class TerminalTeller implements Teller {
     this.#print(this.#chart.lines(row), ROW_MS);
   }
 
-  claim({ en: text }: Words, { holds, because }: Verdict): void {
+  claim({ en: text }: Text, { holds, because }: Verdict): void {
     const mark = this.#paint(holds ? GREEN : RED, holds ? '✓' : '✗');
     const [first = '', ...rest] = wrap(text, '     ');
     const lines = [

@@ -1,16 +1,25 @@
-/** English and Chinese stand side by side in the source, so neither can be forgotten. */
+/** Texts in the language that the user has chosen. */
+import { createTranslator } from '../../../shared/base/translation.ts';
+import type { Values } from '../../../shared/base/translation.ts';
 import type { Text } from '../api/protocol.ts';
 import { preferred } from './preferences.ts';
+import { CHINESE } from './zh.ts';
+
+const translate = createTranslator(CHINESE);
 
 export function isChinese(): boolean {
   return preferred('language') === 'zh';
 }
 
-export function t(en: string, zh: string): string {
-  return isChinese() ? zh : en;
+/** Translates one of the page's own texts. */
+export function t<English extends keyof typeof CHINESE>(
+  english: English,
+  ...values: Values<typeof CHINESE, English>
+): string {
+  return said(translate(english, ...values));
 }
 
-/** Words of the server. */
-export function said({ en, zh }: Text): string {
-  return t(en, zh);
+/** Picks the user's language from a text that the server sent in both. */
+export function said(text: Text): string {
+  return text[preferred('language')];
 }

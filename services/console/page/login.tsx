@@ -21,13 +21,10 @@ function TokenForm(): VNode {
   return (
     <form class="stack" onSubmit={submit}>
       <p id={id} class="hint">
-        {t(
-          'The token is in the address that the console printed when it started, unless its operator has set one.',
-          '令牌在控制台启动时打印的地址里，除非运维人员另行设置了令牌。',
-        )}
+        {t('The token is in the address that the console printed when it started, unless its operator has set one.')}
       </p>
       <label>
-        {t('Token', '令牌')}
+        {t('Token')}
         <input
           ref={field}
           type="password"
@@ -40,7 +37,7 @@ function TokenForm(): VNode {
       {failure !== undefined && <Failed failure={failure} />}
       <div class="row">
         <button type="submit" class="primary">
-          {t('Sign in', '登录')}
+          {t('Sign in')}
         </button>
       </div>
     </form>
@@ -52,10 +49,10 @@ export function LoginPage({ why }: { readonly why: string }): VNode {
   return (
     <main class="login">
       <div class="card stack">
-        <h1>{t('Sign in to Synod', '登录 Synod')}</h1>
+        <h1>{t('Sign in to Synod')}</h1>
         <TokenForm />
         <details class="hint">
-          <summary>{t('What the server said', '服务器的答复（英文）')}</summary>
+          <summary>{t('What the server said')}</summary>
           <span lang="en">{why}</span>
         </details>
       </div>
@@ -69,7 +66,7 @@ export function LogoutButton(): VNode | null {
   if (heldToken() === undefined) return null;
   return (
     <button type="button" class="quiet" onClick={() => holdToken(undefined)}>
-      {t('Sign out', '退出登录')}
+      {t('Sign out')}
     </button>
   );
 }

@@ -17,6 +17,7 @@ import { failureOf, isFinal, signIn, useQuery } from './requests.ts';
 import { SessionContext } from './session.ts';
 import { StoreView } from './store/view.tsx';
 import { heldStoreUser, heldToken, onToken, takeFromAddress } from './token.ts';
+import { OTHER_LANGUAGE_NAME } from './zh.ts';
 
 /** For the token of a link: the number of tries, and the milliseconds between two. */
 const SIGN_IN_TRIES = 3;
@@ -30,15 +31,15 @@ interface View {
 
 function viewsOf({ source, rights }: Session): View[] {
   const recorded = [
-    { name: 'overview', title: t('Overview', '概览'), Body: OverviewView },
-    { name: 'proposals', title: t('Proposals', '提案'), Body: ProposalsView },
+    { name: 'overview', title: t('Overview'), Body: OverviewView },
+    { name: 'proposals', title: t('Proposals'), Body: ProposalsView },
   ];
   if (source === 'recording') return recorded;
   return [
     ...recorded,
-    { name: 'store', title: t('Store', '存储'), Body: StoreView },
-    { name: 'members', title: t('Members', '成员'), Body: MembersView },
-    ...(rights.includes('faults') ? [{ name: 'play', title: t('Try to break it', '试着弄坏它'), Body: PlayView }] : []),
+    { name: 'store', title: t('Store'), Body: StoreView },
+    { name: 'members', title: t('Members'), Body: MembersView },
+    ...(rights.includes('faults') ? [{ name: 'play', title: t('Try to break it'), Body: PlayView }] : []),
   ];
 }
 
@@ -46,7 +47,7 @@ function viewsOf({ source, rights }: Session): View[] {
 function Guarded({ Body }: Pick<View, 'Body'>): VNode {
   const [error] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, unknown];
   if (error === undefined) return <Body />;
-  const message = `${t('This view has a bug:', '此视图有缺陷：')} ${error instanceof Error ? error.message : ''}`;
+  const message = `${t('This view has a bug:')} ${error instanceof Error ? error.message : ''}`;
   return <Failed failure={{ code: 'INTERNAL', message, outcome: 'none', isOwn: true }} />;
 }
 
@@ -62,11 +63,11 @@ function Preferences({ onChange }: { readonly onChange: () => void }): VNode {
   };
   return (
     <div class="row">
-      <button type="button" class="quiet" lang={t('zh-CN', 'en')} onClick={switchLanguage}>
-        {t('中文', 'English')}
+      <button type="button" class="quiet" lang={isChinese() ? 'en' : 'zh-CN'} onClick={switchLanguage}>
+        {OTHER_LANGUAGE_NAME[preferred('language')]}
       </button>
       <button type="button" class="quiet" onClick={switchTheme}>
-        {isDark ? t('Light', '浅色') : t('Dark', '深色')}
+        {isDark ? t('Light') : t('Dark')}
       </button>
       <LogoutButton />
     </div>
@@ -94,13 +95,13 @@ function Frame({ session }: { readonly session: Session }): VNode {
     <SessionContext.Provider value={session}>
       <header class="top">
         <button type="button" class="skip" onClick={() => main.current?.focus()}>
-          {t('Skip to the content', '跳到正文')}
+          {t('Skip to the content')}
         </button>
         <a class="brand" href={linkTo('overview')}>
           <img src="icon.svg" alt="" width="24" height="24" />
           Synod
         </a>
-        <nav aria-label={t('Views', '视图')}>
+        <nav aria-label={t('Views')}>
           {views.map(({ name, title }) => (
             <a key={name} href={linkTo(name)} aria-current={name === wanted ? 'page' : undefined}>
               {title}
@@ -109,13 +110,13 @@ function Frame({ session }: { readonly session: Session }): VNode {
         </nav>
         <span class="source" title={said(session.name)}>
           {said(session.name)}
-          {session.rights.length === 0 && ` · ${t('read-only', '只读')}`}
+          {session.rights.length === 0 && ` · ${t('read-only')}`}
         </span>
         <Preferences onChange={() => setChanges((changes) => changes + 1)} />
       </header>
       <main ref={main} tabIndex={-1} class="stack" aria-label={view?.title}>
         {view === undefined ? (
-          <h1>{t('This console has no such view.', '此控制台没有这个视图。')}</h1>
+          <h1>{t('This console has no such view.')}</h1>
         ) : (
           <Guarded key={view.name} Body={view.Body} />
         )}
@@ -152,7 +153,7 @@ async function signInByAddress(): Promise<void> {
     const failure = await signIn(given).then(() => undefined, failureOf);
     if (failure === undefined) return;
     if (isFinal(failure) || tries === SIGN_IN_TRIES) {
-      notify(t('The link did not sign you in', '未能通过链接登录'), failure, false);
+      notify(t('The link did not sign you in'), failure, false);
       return;
     }
     await new Promise((resolve) => setTimeout(resolve, SIGN_IN_AGAIN_MS));

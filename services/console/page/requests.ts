@@ -28,7 +28,7 @@ export class RequestError extends Error {
 /** Anything but a refusal means that the server gave no answer. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof RequestError) return error.failure;
-  const message = t('The console’s server does not answer.', '控制台的服务器没有应答。');
+  const message = t('The console’s server does not answer.');
   return { code: 'UNAVAILABLE', message, outcome: 'unknown', isOwn: true };
 }
 
@@ -72,7 +72,7 @@ export async function signIn(token: string): Promise<void> {
     if (failure.code !== 'UNAUTHENTICATED') throw error;
     throw new RequestError({
       ...failure,
-      message: t('This is not the token of this console.', '这不是此控制台的令牌。'),
+      message: t('This is not the token of this console.'),
       isOwn: true,
     });
   });
@@ -95,8 +95,8 @@ async function follow(
   const feed = async (): Promise<void> => readFeed(await within(SILENT_MS_MAX, post(name, input, signal)), take);
   if (await withConnection(signal, feed)) return;
   const message = t(
-    `Too many windows of the console are open: a browser can keep ${FEEDS_MAX} live lists up to date, and a window has one or two. Close or hide a window, and this one goes on.`,
-    `打开的控制台窗口太多：一个浏览器只能同时更新 ${FEEDS_MAX} 个实时列表，每个窗口有一到两个。关闭或隐藏一个窗口后，此窗口会继续更新。`,
+    'Too many windows of the console are open: a browser can keep {feedsMax} live lists up to date, and a window has one or two. Close or hide a window, and this one goes on.',
+    { feedsMax: FEEDS_MAX },
   );
   throw new RequestError({ code: 'RESOURCE_EXHAUSTED', message, outcome: 'none', isOwn: true });
 }

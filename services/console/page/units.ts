@@ -7,9 +7,9 @@ export function duration(ms: number): string {
   if (ms < 999.5) return `${short(ms)} ms`;
   const seconds = ms / 1_000;
   if (seconds < 120) return `${short(seconds)} s`;
-  if (seconds < 7_200) return `${Math.floor(seconds / 60)} ${t('min', '分钟')}`;
-  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} ${t('h', '小时')}`;
-  return `${Math.floor(seconds / 86_400)} ${t('d', '天')}`;
+  if (seconds < 7_200) return `${Math.floor(seconds / 60)} ${t('min')}`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} ${t('h')}`;
+  return `${Math.floor(seconds / 86_400)} ${t('d')}`;
 }
 
 /** `512 B`, `3.2 MiB` */
@@ -43,5 +43,5 @@ export function minutes(seconds: number): string {
 }
 
 export function andMore(n: number): string {
-  return t(`and ${count(n)} more`, `另有 ${count(n)} 个`);
+  return t('and {n} more', { n: count(n) });
 }

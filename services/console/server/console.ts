@@ -36,8 +36,9 @@ import { proposalsRoutes } from './proposals.ts';
 import type { AnyRoute, Processes, Routes, Setting } from './route.ts';
 import { storeRoutes } from './store.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
-import { text } from '../../../shared/ops/language.ts';
+import { verbatim } from '../../../shared/ops/language.ts';
 import { memo } from '../../../shared/process/memo.ts';
+import { text } from './language.ts';
 
 export interface ConsoleOptions {
   /** Default 127.0.0.1. */
@@ -147,7 +148,7 @@ async function sourceOf({
   recording,
 }: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
   if (recording !== undefined)
-    return { source: 'recording', name: text(recording), reach: () => Promise.reject(noCluster()) };
+    return { source: 'recording', name: verbatim(recording), reach: () => Promise.reject(noCluster()) };
   const tls = findTlsFiles({}, env);
   // Files that cannot be used end the start, and not each request.
   securedBy(tls);
@@ -162,7 +163,9 @@ async function sourceOf({
   });
   const { portBase, source } = endpoints;
   const name =
-    portBase === undefined ? text(env['SYNOD_ENDPOINTS'] ?? source) : text(source, `端口基数为 ${portBase} 的本地集群`);
+    portBase === undefined
+      ? verbatim(env['SYNOD_ENDPOINTS'] ?? source)
+      : text('{source}|local cluster', { source, portBase });
   return { source: 'cluster', name, reach };
 }
 

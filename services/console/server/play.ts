@@ -5,7 +5,6 @@ import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../shared/ops/demo/demos.ts';
 import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
-import { text } from '../../../shared/ops/language.ts';
 import { keyOf } from '../api/overview.ts';
 import { LINK_HURTS, MEMBER_HURTS, TOURS } from '../api/play.ts';
 import type { PlayApi, TourOffer } from '../api/play.ts';
@@ -15,6 +14,7 @@ import { RunningTour } from './play/tour.ts';
 import { changes } from './polled.ts';
 import type { Call, Routes, Setting } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
+import { text } from './language.ts';
 
 /** How long the probe and a tour go on without a page. */
 const GRACE_MS = DEFAULT_TIMING.idleMs / 2;
@@ -33,10 +33,7 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
   const ground = new Ground(setting);
   let tour: RunningTour | undefined;
   const players = new Audience(GRACE_MS, () => ground.stopProbe());
-  const tourists = new Audience(
-    GRACE_MS,
-    () => void tour?.stop(text('No page showed it any more.', '已经没有页面在显示它。')),
-  );
+  const tourists = new Audience(GRACE_MS, () => void tour?.stop(text('No page showed it any more.')));
   const { act, idle } = inTurns(setting.stopping);
   const offers = memo(() => offersOf(setting), 1_000);
   const requireNoTour = (): void => {
@@ -45,7 +42,7 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
   };
   setting.onStop?.(async () => {
     await idle();
-    await tour?.stop(text('The console has stopped.', '控制台已停止。'));
+    await tour?.stop(text('The console has stopped.'));
     await ground.stop(true);
   });
   const follow = <T>(audience: Audience, look: () => Promise<T>) => ({
@@ -85,7 +82,7 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
       if (tour === undefined) throw new SynodError('FAILED_PRECONDITION', 'no tour is running: start one');
       tour.next(played);
     }),
-    'tour.stop': act(NOTHING, () => tour?.stop(text('It was stopped.', '导览已被停止。'))),
+    'tour.stop': act(NOTHING, () => tour?.stop(text('It was stopped.'))),
   };
 }
 

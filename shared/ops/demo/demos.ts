@@ -14,10 +14,11 @@ import { multi } from './multi.ts';
 import { partition } from './partition.ts';
 import { DemoError, InconclusiveError, Stage } from './stage.ts';
 import type { StageOptions } from './stage.ts';
-import type { Words } from './teller.ts';
+import type { Text } from '../language.ts';
+import { text } from '../language.ts';
 
 export interface Demo extends Pick<StageOptions, 'drawn' | 'omitted'> {
-  readonly about: Words;
+  readonly about: Text;
   /** The title of a picture, if it shows only a part. Default: `about`. */
   readonly caption?: string;
   /** The smallest number of members, where one is not enough. */
@@ -29,30 +30,21 @@ export interface Demo extends Pick<StageOptions, 'drawn' | 'omitted'> {
 
 export const DEMOS: Readonly<Record<string, Demo>> = {
   basic: {
-    about: {
-      en: 'Two proposers duel over one decision; the second has to take the value of the first.',
-      zh: '两个提议者争夺同一个决定；第二个不得不采用第一个的值。',
-    },
+    about: text('Two proposers duel over one decision; the second has to take the value of the first.'),
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],
     omitted: [],
     play: basic,
   },
   multi: {
-    about: {
-      en: 'A leader is elected and streams; it is lost, and another finishes its half-done slot.',
-      zh: '选出领导者，连续写入；领导者失联后，另一个提议者完成它做了一半的槽位。',
-    },
+    about: text('A leader is elected and streams; it is lost, and another finishes its half-done slot.'),
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],
     omitted: ['accepted', 'reject', 'forward', 'forwarded'],
     play: multi,
   },
   partition: {
-    about: {
-      en: 'A minority is cut off, then a majority: what goes on, what waits, and what clients hear.',
-      zh: '先切断少数派，再切断多数派：什么继续，什么等待，客户端听到什么。',
-    },
+    about: text('A minority is cut off, then a majority: what goes on, what waits, and what clients hear.'),
     caption: 'A minority is cut off, then a majority: what goes on, and what waits',
     takes: {},
     drawn: ['proposer', 'acceptor'],
@@ -60,20 +52,14 @@ export const DEMOS: Readonly<Record<string, Demo>> = {
     play: partition,
   },
   learner: {
-    about: {
-      en: 'Learners count votes; one falls behind, and catches up.',
-      zh: '学习者计票；其中一个落后，又追了上来。',
-    },
+    about: text('Learners count votes; one falls behind, and catches up.'),
     takes: { learner: 2 },
     drawn: ['acceptor', 'learner'],
     omitted: ['promised'],
     play: learner,
   },
   fast: {
-    about: {
-      en: 'A value in two message delays; two that collide, and both recoveries; too few acceptors.',
-      zh: '两次消息延迟选定一个值；两个值冲突，以及两种恢复；接受者不够的情形。',
-    },
+    about: text('A value in two message delays; two that collide, and both recoveries; too few acceptors.'),
     caption: 'A value in two message delays; two that collide, and a classic recovery',
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],

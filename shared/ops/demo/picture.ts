@@ -5,7 +5,7 @@
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
 import type { Text } from '../language.ts';
-import { describeInChinese } from '../trace/chinese.ts';
+import { describeInChinese } from '../trace/zh.ts';
 import type { Scene, Step } from '../trace/rows.ts';
 import { describe, partOf } from '../trace/words.ts';
 

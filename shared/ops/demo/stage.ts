@@ -19,7 +19,9 @@ import { isTold, those } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import { Picture } from './picture.ts';
 import type { Band } from './picture.ts';
-import type { Teller, Words } from './teller.ts';
+import type { Teller } from './teller.ts';
+import type { Text } from '../language.ts';
+import { text } from '../language.ts';
 
 /** Kills a proposer's process and waits until it is gone. Only possible for a cluster that ends with the demonstration. */
 export type Kill = (proposer: number) => Promise<void>;
@@ -174,12 +176,12 @@ export class Stage {
     return gather(this.#reach, { log: this.log, all: false, logsMax: 1 });
   }
 
-  title(text: Words): void {
+  title(text: Text): void {
     this.#teller.title(text);
   }
 
   /** `band`: what the picture shows of this scene. Without it, the scene is only told as text. */
-  async scene(text: Words, band?: Band): Promise<void> {
+  async scene(text: Text, band?: Band): Promise<void> {
     await this.settle();
     this.#flush();
     // What happens while the reader reads belongs to no scene.
@@ -191,20 +193,20 @@ export class Stage {
   }
 
   /** A scene that cannot wait for the reader, because the cluster goes on by itself. It is not in the picture. */
-  async nextScene(text: Words): Promise<void> {
+  async nextScene(text: Text): Promise<void> {
     await this.settle();
     this.#flush();
     this.picture.scene(undefined);
     this.#teller.scene(text, false);
   }
 
-  say(text: Words): void {
+  say(text: Text): void {
     this.#flush();
     this.#teller.say(text);
   }
 
   /** States something that the events must confirm. Throws a DemoError if they do not, or if some are missing. */
-  claim(text: Words, check: Verdict): void {
+  claim(text: Text, check: Verdict): void {
     this.#flush();
     requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
     this.#claims++;
@@ -318,14 +320,11 @@ export class Stage {
   }
 
   /** Removes a proposer: kills its process if possible, otherwise isolates it. Says which. */
-  async remove(proposer: string): Promise<Words> {
+  async remove(proposer: string): Promise<Text> {
     this.#removed = proposer;
     const { kill } = this.#options;
     await (kill === undefined ? this.isolate([proposer]) : kill(Number(proposer.slice(1))));
-    const how =
-      kill === undefined
-        ? { en: 'is cut off from everybody', zh: '与所有人的联系都被切断' }
-        : { en: 'is dead (SIGKILL)', zh: '已被杀死（SIGKILL）' };
+    const how = kill === undefined ? text('is cut off from everybody') : text('is dead (SIGKILL)');
     if (kill !== undefined) this.picture.cut([proposer], this.acceptors, [], Date.now());
     this.picture.mark(proposer, how, Date.now());
     return how;

@@ -9,15 +9,15 @@ import type { Voters } from './voters.ts';
 
 /** Each is a clause without a full stop. A read is a linearizable one, as is the default in etcd. */
 export const ACCESS_WORDS = {
-  full: text('clients can read and write', '客户端可以读写'),
-  unknown: text('it is not known whether clients can read and write', '不知道客户端能否读写'),
-  none: text('clients cannot read or write', '客户端无法读写'),
-  'read-only': text('clients can read, but cannot write', '客户端可以读取，但无法写入'),
-  'no-writes': text('clients cannot write', '客户端无法写入'),
-  'no-reads': text('clients cannot read, and some writes fail', '客户端无法读取，部分写入会失败'),
-  'no-stores': text('clients cannot read, and cannot write to any store', '客户端无法读取，也无法写入任何存储'),
-  'some-writes': text('some writes fail', '部分写入会失败'),
-  'some-calls': text('some reads and writes fail', '部分读写会失败'),
+  full: text('clients can read and write'),
+  unknown: text('it is not known whether clients can read and write'),
+  none: text('clients cannot read or write'),
+  'read-only': text('clients can read, but cannot write'),
+  'no-writes': text('clients cannot write'),
+  'no-reads': text('clients cannot read, and some writes fail'),
+  'no-stores': text('clients cannot read, and cannot write to any store'),
+  'some-writes': text('some writes fail'),
+  'some-calls': text('some reads and writes fail'),
 } as const satisfies Record<string, Text>;
 
 export type Access = keyof typeof ACCESS_WORDS;

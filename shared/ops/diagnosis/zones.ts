@@ -4,7 +4,7 @@ import type { ClusterMembers, MemberName } from '../../membership/member-list.ts
 import { listZones } from '../../membership/zones.ts';
 import { readMembers } from '../../wire/codec/members.ts';
 import type { ZoneStatus } from '../../wire/gen/synod/v1/members.ts';
-import { text } from '../language.ts';
+import { listText, text, verbatim } from '../language.ts';
 import type { Text } from '../language.ts';
 import { answering, heardBy } from '../member.ts';
 import type { Member } from '../member.ts';
@@ -13,10 +13,10 @@ import type { Member } from '../member.ts';
 const ZONES_FOR_SURVIVAL = 3;
 
 const RISKS: Readonly<Record<string, Text>> = {
-  quorum: text('no quorum would be left', '将没有法定人数'),
-  proposer: text('no proposer would be left', '将没有提议者'),
-  learner: text('no learner would be left', '将没有学习者'),
-  data: text('only its learners hold some values', '有些值只在它的学习者上'),
+  quorum: text('no quorum would be left'),
+  proposer: text('no proposer would be left'),
+  learner: text('no learner would be left'),
+  data: text('only its learners hold some values'),
 };
 
 /** The newest list of members that an acceptor shows; undefined if none is chosen. */
@@ -46,8 +46,8 @@ export function listDownZones(members: readonly Member[], list: ClusterMembers |
 
 export function describeDownZone(zone: string): Text {
   return text(
-    `zone ${zone} is down. Restart no acceptor now, and watch the journals. If it will not return: synodctl zone lost ${zone} (docs/run/zones.md)`,
-    `可用区 ${zone} 已宕机。现在不要重启接受者，并留意 journal 的大小。如果它不会恢复：synodctl zone lost ${zone}（docs/run/zones.md）`,
+    'zone {zone} is down. Restart no acceptor now, and watch the journals. If it will not return: synodctl zone lost {zone} (docs/run/zones.md)',
+    { zone },
   );
 }
 
@@ -58,18 +58,15 @@ export function listNeededZones(zones: readonly ZoneStatus[]): ZoneStatus[] {
 
 /** `zone east may not fail: no quorum would be left` */
 export function describeZone({ name, risk }: ZoneStatus): Text {
-  if (risk === '') return text(`zone ${name} may fail`, `可用区 ${name} 可以失效`);
-  const why = RISKS[risk] ?? text(risk);
-  return text(`zone ${name} may not fail: ${why.en}`, `可用区 ${name} 不能失效：${why.zh}`);
+  if (risk === '') return text('zone {name} may fail', { name });
+  const why = RISKS[risk] ?? verbatim(risk);
+  return text('zone {name} may not fail: {why}', { name, why });
 }
 
 /** One line for all zones that may fail, and one for each that may not. */
 export function describeZones(zones: readonly ZoneStatus[]): Text[] {
   const names = zones.flatMap(({ name, risk }) => (risk === '' ? name : []));
-  const several = text(
-    `any one of zones ${names.join(', ')} may fail`,
-    `可用区 ${names.join('、')} 中任意一个可以失效`,
-  );
+  const several = text('any one of zones {names} may fail', { names: listText(names) });
   const others = zones.filter(({ risk }) => names.length < 2 || risk !== '').map(describeZone);
   return names.length < 2 ? others : [several, ...others];
 }

@@ -4,7 +4,7 @@
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceMember } from '../../client/trace.ts';
-import { describeInChinese } from './chinese.ts';
+import { describeInChinese } from './zh.ts';
 import { describe, partOf, shortBallot } from './words.ts';
 import type { Part } from './words.ts';
 

@@ -7,7 +7,7 @@ import { FAST, formatBallot, isFast, sameBallot } from '../../paxos/ballot.ts';
 import type { TraceKind, TraceMessage } from '../../wire/codec/trace.ts';
 import { showName } from '../text.ts';
 import { showValue } from '../values.ts';
-import { text } from '../language.ts';
+import { text, verbatim } from '../language.ts';
 import type { Text } from '../language.ts';
 
 /** Which part of the protocol an event belongs to: how it is coloured. */
@@ -135,69 +135,65 @@ const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
 /** `deed`: what the member does. `at` is the event's ballot. */
 const STEPS = {
   propose: {
-    name: text('propose', '提议'),
+    name: text('propose'),
     deed: (_, { member, log }) =>
-      member.role === 'proposer' && isStoreLog(log)
-        ? text('takes it from a learner', '从学习者收到提案')
-        : text('takes it from a client', '从客户端收到提案'),
+      member.role === 'proposer' && isStoreLog(log) ? text('takes it from a learner') : text('takes it from a client'),
   },
   forward: {
-    name: text('forward', '转发'),
-    deed: () => text('takes it from another proposer', '从另一个提议者收到提案'),
+    name: text('forward'),
+    deed: () => text('takes it from another proposer'),
   },
   prepare: {
-    name: text('prepare', '准备'),
-    deed: (at) => text(`asks for promises for ballot ${at}`, `为编号 ${at} 请求承诺`),
+    name: text('prepare'),
+    deed: (at) => text('asks for promises for ballot {at}', { at }),
   },
   promise: {
-    name: text('promise', '承诺'),
-    deed: (at) => text(`promises not to vote below ballot ${at}`, `承诺不再为低于 ${at} 的编号投票`),
+    name: text('promise'),
+    deed: (at) => text('promises not to vote below ballot {at}', { at }),
   },
   quorum: {
-    name: text('quorum', '法定人数'),
+    name: text('quorum'),
     deed: (at, { word }) =>
       word === 'reached'
-        ? text(`has a quorum of promises for ballot ${at}`, `编号 ${at} 得到法定人数的承诺`)
-        : text(`gets no quorum of promises for ballot ${at}`, `编号 ${at} 未得到法定人数的承诺`),
+        ? text('has a quorum of promises for ballot {at}', { at })
+        : text('gets no quorum of promises for ballot {at}', { at }),
   },
   accept: {
-    name: text('accept', '接受'),
-    deed: (at) => text(`asks for votes at ballot ${at}`, `以编号 ${at} 请求投票`),
+    name: text('accept'),
+    deed: (at) => text('asks for votes at ballot {at}', { at }),
   },
   fsync: {
-    name: text('fsync', '落盘'),
-    deed: () => text('has that on its disk, and sends it', '已写入磁盘，随即发出'),
+    name: text('fsync'),
+    deed: () => text('has that on its disk, and sends it'),
   },
-  vote: { name: text('vote', '投票'), deed: (at) => text(`votes for it at ballot ${at}`, `以编号 ${at} 为它投票`) },
+  vote: { name: text('vote'), deed: (at) => text('votes for it at ballot {at}', { at }) },
   chosen: {
-    name: text('chosen', '选定'),
-    deed: () => text('has a quorum of votes: it is chosen', '得到法定人数的投票：值已选定'),
+    name: text('chosen'),
+    deed: () => text('has a quorum of votes: it is chosen'),
   },
-  learned: { name: text('learned', '获知'), deed: () => text('knows that it is chosen', '获知它已选定') },
-  applied: { name: text('applied', '应用'), deed: () => text('applies it', '应用它') },
+  learned: { name: text('learned'), deed: () => text('knows that it is chosen') },
+  applied: { name: text('applied'), deed: () => text('applies it') },
   answered: {
-    name: text('answered', '答复'),
+    name: text('answered'),
     deed: (_, event) =>
-      event.word === 'refused'
-        ? text(`answers: ${event.why}`, `答复：${event.why}`)
-        : text('answers that it is chosen', '答复：已选定'),
+      event.word === 'refused' ? text('answers: {why}', { why: event.why }) : text('answers that it is chosen'),
   },
   reject: {
-    name: text('reject', '拒绝'),
-    deed: (at, event) => text(`rejects ballot ${at}: ${reasonOf(event).en}`, `拒绝编号 ${at}：${reasonOf(event).zh}`),
+    name: text('reject'),
+    deed: (at, event) => text('rejects ballot {at}: {reason}', { at, reason: reasonOf(event) }),
   },
   collision: {
-    name: text('collision', '冲突'),
-    deed: () => text('sees that no value can get a fast quorum', '发现没有哪个值能得到快速法定人数'),
+    name: text('collision'),
+    deed: () => text('sees that no value can get a fast quorum'),
   },
   recover: {
-    name: text('recover', '恢复'),
-    deed: (at) => text(`recovers the slot at ballot ${at}`, `以编号 ${at} 恢复该槽位`),
+    name: text('recover'),
+    deed: (at) => text('recovers the slot at ballot {at}', { at }),
   },
-  'no-op': { name: text('no-op', '空操作'), deed: () => text('fills the slot with a no-op', '用空操作填补该槽位') },
+  'no-op': { name: text('no-op'), deed: () => text('fills the slot with a no-op') },
   again: {
-    name: text('again', '重提'),
-    deed: () => text('proposes again what phase 1 found', '重新提议第一阶段发现的值'),
+    name: text('again'),
+    deed: () => text('proposes again what phase 1 found'),
   },
 } as const satisfies Record<string, { name: Text; deed: (at: string, event: Traced) => Text }>;
 
@@ -248,21 +244,21 @@ const LEFT: Readonly<Record<string, string>> = {
 
 /** Why an acceptor rejects. */
 const REASONS = new Map([
-  ['led', text('its leader was heard just now', '它刚刚听到过领导者')],
-  ['floor', text('it is below the trim floor', '该槽位低于它的下限')],
-  ['space', text('the journal is full', '它的磁盘日志已满')],
-  ['logs', text('there are too many logs', '它的日志太多')],
-  ['round', text('the round is above the limit', '轮次超过上限')],
-  ['busy', text('too much is waiting', '等待的请求太多')],
-  ['conflict', text('voted for another value at this ballot', '它已为另一个值投票')],
-  ['ahead', text('too far above the watermark', '该槽位太靠后')],
-  ['ended', text('the log has ended', '该日志已结束')],
-  ['not-open', text('it is not open for fast voting there', '它未开放快速投票')],
+  ['led', text('its leader was heard just now')],
+  ['floor', text('it is below the trim floor')],
+  ['space', text('the journal is full')],
+  ['logs', text('there are too many logs')],
+  ['round', text('the round is above the limit')],
+  ['busy', text('too much is waiting')],
+  ['conflict', text('voted for another value at this ballot')],
+  ['ahead', text('too far above the watermark')],
+  ['ended', text('the log has ended')],
+  ['not-open', text('it is not open for fast voting there')],
 ]);
 
 export function reasonOf({ word, higher }: Traced): Text {
-  if (word !== 'ballot' || higher === undefined) return REASONS.get(word) ?? text(word);
-  return text(`it has promised ${formatBallot(higher)}`, `它已承诺 ${formatBallot(higher)}`);
+  if (word !== 'ballot' || higher === undefined) return REASONS.get(word) ?? verbatim(word);
+  return text('it has promised {higher}', { higher: formatBallot(higher) });
 }
 
 function reasonText({ kind, word, higher, ballot, value }: Traced): string {

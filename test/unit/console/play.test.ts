@@ -19,13 +19,13 @@ import { Stage } from '../../../shared/ops/demo/stage.ts';
 import type { Teller } from '../../../shared/ops/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Member, Said } from '../../../shared/ops/member.ts';
-import { text } from '../../../shared/ops/language.ts';
+import { verbatim } from '../../../shared/ops/language.ts';
 
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
 
 /** `away`: those that the overview does not count. `isolated`: those in the list of faults. */
 function seats(away: readonly number[], all = 3, isolated = away, needed = (all + 1) / 2): Seats {
-  const words = text('');
+  const words = verbatim('');
   const members = Array.from({ length: all }, (_, at) => ({
     ...acceptor(at + 1),
     health: 'good' as const,
@@ -90,12 +90,12 @@ describe('the first task', () => {
   });
 
   test('does not blame the time to notice once the overview knows why the log is stuck', () => {
-    const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), hindrance: text('no leader') });
+    const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), hindrance: verbatim('no leader') });
     expect([health, said.en]).toEqual(['bad', expect.stringContaining('stuck: no leader')]);
   });
 
   test('blames the lack of a quorum, not that of a leader, when two of three acceptors are cut off', () => {
-    const hindrance = text('no leader');
+    const hindrance = verbatim('no leader');
     expect(outcomeOf(STUCK, { ...seats([], 3, [2, 3]), hindrance }).health).toBe('warn');
     expect(outcomeOf(STUCK, { ...seats([2, 3]), hindrance }).text.en).toBe(
       'Value 7 is stuck: 1 of 3 acceptors can vote, and it takes 2.',
@@ -103,7 +103,7 @@ describe('the first task', () => {
   });
 
   test('does not blame the learners, which notice first that two of three acceptors are cut off', () => {
-    const why = text('no learner can follow');
+    const why = verbatim('no learner can follow');
     const verdict = { health: 'bad', canDecide: false, title: why, why } as const;
     expect(outcomeOf(STUCK, { ...seats([], 3, [2, 3]), verdict }).health).toBe('warn');
     expect(outcomeOf(STUCK, { ...seats([3]), verdict }).text.en).toBe('Value 7 is stuck. no learner can follow.');
@@ -230,7 +230,7 @@ describe('healing', () => {
     await stage.cut(['a1'], ['a2']);
     first.error = error;
     await stage.close();
-    expect(withHealing({ health: 'good', text: text('') }, stage.unhealed, stage.faultMs).text.en).toContain(words);
+    expect(withHealing({ health: 'good', text: verbatim('') }, stage.unhealed, stage.faultMs).text.en).toContain(words);
   });
 });
 

@@ -74,7 +74,7 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
   const standbys = cluster.members.filter((row) => row.standby !== undefined && String(row.id) === id);
   // A link must not put words into the console's mouth.
   const [title, hint] = wordsOf(verb, /^\d{1,9}$/.exec(id ?? '')?.[0] ?? '');
-  const stays = t('as it is', '保持不变');
+  const stays = t('as it is');
   return (
     <Confirm
       title={title}
@@ -83,22 +83,19 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
         value &&
         (async () => onMade((await request('members.change', { wish: given, previewed: value.previewed })).number))
       }
-      waiting={t(
-        'The acceptors make their new journals and agree. That can take a minute.',
-        '接受者正在建立新的磁盘日志并达成一致，可能需要一分钟。',
-      )}
+      waiting={t('The acceptors make their new journals and agree. That can take a minute.')}
       onClose={() => set(CLOSED)}
     >
       <p class="muted">{hint}</p>
       <Previewed preview={preview} more={value !== undefined && <Sides preview={value} />}>
         <div class="members-form">
-          {verb === 'add' && <Field name="id" label={t('Id', '编号')} />}
+          {verb === 'add' && <Field name="id" label={t('Id')} />}
           {hasAddress && (
             <label>
-              {t('Address, if it is a new one', '地址（如果是新的）')}
+              {t('Address, if it is a new one')}
               <input
                 value={typed}
-                placeholder={t('host:7101', '主机:7101')}
+                placeholder={t('host:7101')}
                 spellcheck={false}
                 onInput={({ currentTarget }) => setTyped(currentTarget.value)}
               />
@@ -106,7 +103,7 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
           )}
           <Field
             name="quorum"
-            label={t('Quorum system', '法定人数系统')}
+            label={t('Quorum system')}
             placeholder={verb === 'quorum' ? cluster.history[0]?.quorum : stays}
           />
         </div>
@@ -119,7 +116,7 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
         )}
         {hasAddress && standbys.length > 0 && (
           <Choices of={standbys.map((row) => row.lasting ?? row.address)} chosen={address} onChoose={setTyped}>
-            <span class="hint">{t('The console found it at', '控制台找到它的地址')}</span>
+            <span class="hint">{t('The console found it at')}</span>
           </Choices>
         )}
         {hasAddress && <p class="hint">{callText(cluster.hasTls)}</p>}
@@ -130,10 +127,9 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
 
 function callText(hasTls: boolean): string {
   return hasTls
-    ? t('For the preview, an acceptor calls the new one.', '预览时，一个接受者会连接新的接受者。')
+    ? t('For the preview, an acceptor calls the new one.')
     : t(
         'For the preview, an acceptor calls the new one and sends it the cluster’s secret. Give only an address that you trust.',
-        '预览时，一个接受者会连接新的接受者，并把集群的密钥发给它。请只填写你信任的地址。',
       );
 }
 
@@ -166,29 +162,14 @@ function Choices({ of, chosen, onChoose, children }: ChoicesProps): VNode {
 function wordsOf(verb: Verb, id: string): readonly [title: string, hint: string] {
   const words = {
     replace: [
-      t(`Replace acceptor ${id}`, `替换接受者 ${id}`),
-      t(
-        'For an acceptor whose disk is lost. Start it with an empty data directory first.',
-        '用于磁盘已丢失的接受者。请先用空的数据目录启动它。',
-      ),
+      t('Replace acceptor {id}', { id }),
+      t('For an acceptor whose disk is lost. Start it with an empty data directory first.'),
     ],
-    add: [
-      t('Add an acceptor', '添加接受者'),
-      t(
-        'Start it first, with an empty data directory and the settings of the others.',
-        '请先用空的数据目录和其他接受者的设置启动它。',
-      ),
-    ],
-    remove: [
-      t(`Remove acceptor ${id}`, `移除接受者 ${id}`),
-      t('It leaves the configuration, whether it runs or not.', '无论是否在运行，它都会退出配置。'),
-    ],
+    add: [t('Add an acceptor'), t('Start it first, with an empty data directory and the settings of the others.')],
+    remove: [t('Remove acceptor {id}', { id }), t('It leaves the configuration, whether it runs or not.')],
     quorum: [
-      t('Set the quorum system', '设置法定人数系统'),
-      t(
-        'sizes:3,2 means that any 3 elect and any 2 choose. You can also type grid:…, weighted:… or sets:….',
-        'sizes:3,2 表示任意 3 个可以选举，任意 2 个可以选定。也可以输入 grid:…、weighted:… 或 sets:…。',
-      ),
+      t('Set the quorum system'),
+      t('sizes:3,2 means that any 3 elect and any 2 choose. You can also type grid:…, weighted:… or sets:….'),
     ],
   } as const;
   return words[verb];
@@ -196,19 +177,19 @@ function wordsOf(verb: Verb, id: string): readonly [title: string, hint: string]
 
 function Sides({ preview: { before, after } }: { readonly preview: ChangePreview }): VNode {
   const rows: readonly (readonly [string, (side: Side) => ComponentChildren])[] = [
-    [t('Acceptors', '接受者'), ({ acceptors }) => acceptors.join(', ')],
-    [t('Quorums', '法定人数'), ({ quorum }) => <code>{quorum}</code>],
-    [t('Survives', '能容忍失去'), ({ survives }) => <Says told={survives} />],
-    [t('With those that can vote', '只算能投票的'), ({ survivesNow }) => <Says told={survivesNow} />],
+    [t('Acceptors'), ({ acceptors }) => acceptors.join(', ')],
+    [t('Quorums'), ({ quorum }) => <code>{quorum}</code>],
+    [t('Survives'), ({ survives }) => <Says told={survives} />],
+    [t('With those that can vote'), ({ survivesNow }) => <Says told={survivesNow} />],
   ];
   const heads = [
-    t('Configuration', '配置'),
-    t(`${before.number}: before`, `${before.number}：之前`),
-    t(`${after.number}: after`, `${after.number}：之后`),
+    t('Configuration'),
+    t('{number}: before', { number: before.number }),
+    t('{number}: after', { number: after.number }),
   ];
   return (
     <>
-      <Table label={t('Before and after', '之前与之后')} heads={heads}>
+      <Table label={t('Before and after')} heads={heads}>
         {rows.map(([head, cell]) => (
           <tr key={head}>
             <th scope="row">{head}</th>
@@ -220,7 +201,6 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
       <p>
         {t(
           'Every log elects its leader anew, and each acceptor needs space for a second journal. Only a further change undoes this one. Until it is done, keep the acceptors running and delete no disk.',
-          '每个日志都会重新选举领导者，每个接受者都需要第二份磁盘日志的空间。只有再次变更才能撤销。完成之前，请保持接受者运行，不要删除任何磁盘。',
         )}
       </p>
     </>
@@ -238,32 +218,25 @@ function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
   const { value } = preview;
   return (
     <Confirm
-      title={
-        store === undefined
-          ? t('Move a leader', '迁移领导者')
-          : t(`Move the leader of store ${store}`, `迁移存储 ${store} 的领导者`)
-      }
-      label={t('Move', '迁移')}
+      title={store === undefined ? t('Move a leader') : t('Move the leader of store {store}', { store })}
+      label={t('Move')}
       run={value && (() => request('members.move', { ...given, previewed: value.previewed }))}
       onClose={() => set(CLOSED)}
     >
       <Previewed preview={preview}>
         <div class="members-form">
-          <Field name="log" label={t('Log', '日志')} />
+          <Field name="log" label={t('Log')} />
           <label>
-            {t('New leader', '新的领导者')}
+            {t('New leader')}
             <select
               value={to ?? ''}
               onChange={({ currentTarget }) => set({ to: currentTarget.value }, { replace: true })}
             >
-              <option value="">{t('Choose …', '请选择……')}</option>
+              <option value="">{t('Choose …')}</option>
               {cluster.members
                 .filter(({ role }) => role === 'proposer')
                 .map(({ id, state }) => (
-                  <option
-                    key={id}
-                    value={String(id)}
-                  >{`${t('proposer', '提议者')} ${id} · ${said(state.text)}`}</option>
+                  <option key={id} value={String(id)}>{`${t('proposer')} ${id} · ${said(state.text)}`}</option>
                 ))}
             </select>
           </label>
@@ -314,13 +287,13 @@ function Previewed({ preview, more, children }: PreviewedProps): VNode {
       {children}
       <div class="members-preview stack">
         <div class="row">
-          <h3>{t('What it means', '这意味着什么')}</h3>
+          <h3>{t('What it means')}</h3>
           <button
             type="submit"
             class={value === undefined ? 'primary' : undefined}
             aria-disabled={!isWished || isAsking}
           >
-            {t('Preview', '预览')}
+            {t('Preview')}
           </button>
         </div>
         <div class="stack" aria-live="polite">
@@ -328,11 +301,8 @@ function Previewed({ preview, more, children }: PreviewedProps): VNode {
           {failure === undefined && value === undefined && (
             <p class="empty">
               {isAsking
-                ? t('Asking the cluster …', '正在询问集群……')
-                : t(
-                    'Fill in the form and press “Preview”. A preview changes nothing.',
-                    '填写后请按“预览”。预览不会改动任何东西。',
-                  )}
+                ? t('Asking the cluster …')
+                : t('Fill in the form and press “Preview”. A preview changes nothing.')}
             </p>
           )}
           {value !== undefined && (

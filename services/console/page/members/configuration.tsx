@@ -16,13 +16,8 @@ export function ConfigurationCard({ cluster: { history, progress } }: { readonly
   const [current] = history;
   if (current === undefined)
     return (
-      <Card title={t('Configuration', '配置')}>
-        <p class="empty">
-          {t(
-            'No acceptor reports its configuration. The table below says which ones answer.',
-            '没有接受者给出它的配置。下表列出了哪些接受者有应答。',
-          )}
-        </p>
+      <Card title={t('Configuration')}>
+        <p class="empty">{t('No acceptor reports its configuration. The table below says which ones answer.')}</p>
       </Card>
     );
   const isOpen = params['history'] !== undefined;
@@ -30,16 +25,16 @@ export function ConfigurationCard({ cluster: { history, progress } }: { readonly
     <>
       {history.length > 1 && (
         <button type="button" aria-pressed={isOpen} onClick={() => set({ history: isOpen ? undefined : 'all' })}>
-          {t('History', '历史')}
+          {t('History')}
         </button>
       )}
       <ActButton right="operate" onClick={() => set({ act: 'quorum' })}>
-        {t('Set the quorum system', '设置法定人数系统')}
+        {t('Set the quorum system')}
       </ActButton>
     </>
   );
   return (
-    <Card title={t(`Configuration ${current.number}`, `配置 ${current.number}`)} tools={tools}>
+    <Card title={t('Configuration {number}', { number: current.number })} tools={tools}>
       <div class="stack">
         <ol class="members-history">
           {(isOpen ? history : [current]).map((each) => (
@@ -55,7 +50,7 @@ export function ConfigurationCard({ cluster: { history, progress } }: { readonly
 function Past({ past: { number, acceptors, quorum, change, by, atMs } }: { readonly past: PastConfiguration }): VNode {
   return (
     <li value={number}>
-      {t('acceptors', '接受者')} <b>{acceptors.join(', ')}</b> · <code>{quorum}</code>
+      {t('acceptors')} <b>{acceptors.join(', ')}</b> · <code>{quorum}</code>
       <p class="hint">
         {said(change)}
         {number > 1 && (
@@ -80,22 +75,16 @@ export function ChangeNotice({ number, cluster: { history, progress }, onClose }
   const isReported = progress !== undefined && (history[0]?.number ?? 0) >= number;
   const close = (
     <button type="button" onClick={onClose}>
-      {t('Close', '关闭')}
+      {t('Close')}
     </button>
   );
   return (
-    <Card
-      class="floating members-notice"
-      title={t(`Change to configuration ${number}`, `变更到配置 ${number}`)}
-      tools={close}
-    >
+    <Card class="floating members-notice" title={t('Change to configuration {number}', { number })} tools={close}>
       <div class="stack" role="status">
         {isReported ? (
           <Progress progress={progress} />
         ) : (
-          <State health="warn">
-            {t('It is agreed. Asking the acceptors how far they are …', '已达成一致。正在询问各接受者的进度……')}
-          </State>
+          <State health="warn">{t('It is agreed. Asking the acceptors how far they are …')}</State>
         )}
       </div>
     </Card>
@@ -105,9 +94,9 @@ export function ChangeNotice({ number, cluster: { history, progress }, onClose }
 function Progress({ progress: { stage, verdict, members } }: { readonly progress: ChangeProgress }): VNode {
   if (stage === 'unknown') return <Says told={verdict} />;
   const stages = [
-    ['agreed', t('Agreed', '已达成一致'), t('the successor is chosen', '后继配置已选定')],
-    ['closed', t('Closed', '已关闭'), t('the old one decides no more', '旧配置不再作决定')],
-    ['done', t('Done', '已完成'), t('the votes are copied', '投票已复制')],
+    ['agreed', t('Agreed'), t('the successor is chosen')],
+    ['closed', t('Closed'), t('the old one decides no more')],
+    ['done', t('Done'), t('the votes are copied')],
   ] as const;
   const reached = stages.findIndex(([name]) => name === stage);
   return (
@@ -118,7 +107,7 @@ function Progress({ progress: { stage, verdict, members } }: { readonly progress
             <b>
               <Shape health={at <= reached ? 'good' : 'unknown'} /> {title}
             </b>
-            <p class="hint">{at <= reached ? meaning : t('not yet', '尚未')}</p>
+            <p class="hint">{at <= reached ? meaning : t('not yet')}</p>
           </li>
         ))}
       </ol>
@@ -140,23 +129,18 @@ function Progress({ progress: { stage, verdict, members } }: { readonly progress
 export function LeadersCard({ cluster: { leaders, logsMax } }: { readonly cluster: Members }): VNode {
   const more = leaders.total - leaders.shown.length;
   const { set } = useAddress();
-  const title = t('Leaders', '领导者');
+  const title = t('Leaders');
   const tools = (
     <ActButton right="operate" onClick={() => set({ act: 'move' })}>
-      {t('Move a leader', '迁移领导者')}
+      {t('Move a leader')}
     </ActButton>
   );
   return (
     <Card title={title} tools={tools} {...(logsMax !== undefined && { hint: firstLogs(logsMax) })}>
       {leaders.total === 0 && logsMax === undefined ? (
-        <p class="empty">
-          {t(
-            'No log has a leader. A log gets one with its next proposal.',
-            '没有日志有领导者。日志会随下一个提案得到领导者。',
-          )}
-        </p>
+        <p class="empty">{t('No log has a leader. A log gets one with its next proposal.')}</p>
       ) : (
-        <Table label={title} heads={[t('Store or log', '存储或日志'), t('Leader', '领导者'), t('Actions', '操作')]}>
+        <Table label={title} heads={[t('Store or log'), t('Leader'), t('Actions')]}>
           {leaders.shown.map(({ log, store, leader, canMove }) => (
             <tr key={log} class="members-leader">
               <th scope="row">
@@ -170,22 +154,20 @@ export function LeadersCard({ cluster: { leaders, logsMax } }: { readonly cluste
                   <ActButton
                     right="operate"
                     class="members-small"
-                    label={t(`Move the leader of ${store ?? log}`, `迁移 ${store ?? log} 的领导者`)}
+                    label={t('Move the leader of {store}', { store: store ?? log })}
                     onClick={() => set({ act: 'move', log })}
                   >
-                    {t('Move', '迁移')}
+                    {t('Move')}
                   </ActButton>
                 ) : (
-                  <span class="muted">{t('Synod’s own log', 'Synod 自己的日志')}</span>
+                  <span class="muted">{t('Synod’s own log')}</span>
                 )}
               </td>
             </tr>
           ))}
         </Table>
       )}
-      {more > 0 && (
-        <p class="hint">{andMore(more) + t('. “Move a leader” takes any name.', '。“迁移领导者”可以输入任意名称。')}</p>
-      )}
+      {more > 0 && <p class="hint">{andMore(more) + t('. “Move a leader” takes any name.')}</p>}
     </Card>
   );
 }

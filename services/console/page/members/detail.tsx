@@ -17,16 +17,12 @@ export function Detail({ name, at }: { readonly name: string; readonly at: strin
   return (
     <>
       <p>
-        <a href={linkTo('members')}>{t('← All members', '← 所有成员')}</a>
+        <a href={linkTo('members')}>{t('← All members')}</a>
       </p>
       <h1 class="members-title">{value ? `${roleName(value.role)} ${value.id}` : name}</h1>
       <Await loaded={loaded}>
         {(member) =>
-          member === null ? (
-            <p class="empty">{t('The cluster has no such member.', '集群没有这个成员。')}</p>
-          ) : (
-            <Member member={member} />
-          )
+          member === null ? <p class="empty">{t('The cluster has no such member.')}</p> : <Member member={member} />
         }
       </Await>
     </>
@@ -54,7 +50,7 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
       </div>
       <div class="columns">
         <div class="stack">
-          <Card title={t('Process and disk', '进程与磁盘')}>
+          <Card title={t('Process and disk')}>
             <dl class="members-facts">
               {factsOf(member).map(([term, fact]) => (
                 <Fragment key={term}>
@@ -76,22 +72,22 @@ function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[]
   const { address, version, uptimeMs, disk, logs, journal, syncMs, storeBytes, lag, leads, certificate } = member;
   const english = (words = ''): ComponentChildren => words && <Quote>{words}</Quote>;
   const facts: (readonly [string, ComponentChildren])[] = [
-    [t('Address', '地址'), <code>{address}</code>],
-    [t('Version', '版本'), version],
-    [t('Up for', '运行时间'), uptimeMs === undefined ? undefined : duration(uptimeMs)],
-    [t('Logs', '日志'), logs === undefined ? undefined : count(logs)],
-    [t('Logs led', '领导的日志'), leads === undefined ? undefined : count(leads)],
-    [t('Disk', '磁盘'), disk && <code>{disk}</code>],
-    [t('Journal', '磁盘日志'), journal && <Journal row={member} />],
-    [t('Sync time', '落盘耗时'), syncMs === undefined ? undefined : duration(syncMs)],
-    [t('Oldest segment kept by', '最旧的段被保留的原因'), english(journal?.keptBecause)],
-    [t('On disk', '磁盘占用'), storeBytes === undefined ? undefined : size(storeBytes)],
-    [t('Lag', '落后'), lag && lagText(member)],
-    [t('Waiting for', '正在等待'), english(lag?.waitsFor)],
-    [t('Certificate of', '证书属于'), certificate && <code>{certificate.of}</code>],
-    [t('Signed by', '签发者'), certificate && <code>{certificate.issuer}</code>],
+    [t('Address'), <code>{address}</code>],
+    [t('Version'), version],
+    [t('Up for'), uptimeMs === undefined ? undefined : duration(uptimeMs)],
+    [t('Logs'), logs === undefined ? undefined : count(logs)],
+    [t('Logs led'), leads === undefined ? undefined : count(leads)],
+    [t('Disk'), disk && <code>{disk}</code>],
+    [t('Journal'), journal && <Journal row={member} />],
+    [t('Sync time'), syncMs === undefined ? undefined : duration(syncMs)],
+    [t('Oldest segment kept by'), english(journal?.keptBecause)],
+    [t('On disk'), storeBytes === undefined ? undefined : size(storeBytes)],
+    [t('Lag'), lag && lagText(member)],
+    [t('Waiting for'), english(lag?.waitsFor)],
+    [t('Certificate of'), certificate && <code>{certificate.of}</code>],
+    [t('Signed by'), certificate && <code>{certificate.issuer}</code>],
     [
-      t('Valid until', '有效期至'),
+      t('Valid until'),
       certificate && (
         <span class="row">
           {dateText(certificate.untilMs)} <Says told={certificate.verdict} />
@@ -103,19 +99,17 @@ function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[]
 }
 
 function Links({ links }: Pick<MemberDetail, 'links'>): VNode {
-  const title = t('Connections', '连接');
+  const title = t('Connections');
   return (
     <Card title={title}>
-      <Table label={title} heads={[t('To', '对方'), t('State', '状态'), t('Address', '地址')]}>
+      <Table label={title} heads={[t('To'), t('State'), t('Address')]}>
         {links.map(({ role, id, address, isConnected }, at) => (
           <tr key={at}>
             <th scope="row">
               <MemberLink role={role} id={id} />
             </th>
             <td>
-              <State health={isConnected ? 'good' : 'warn'}>
-                {isConnected ? t('connected', '已连接') : t('not connected', '未连接')}
-              </State>
+              <State health={isConnected ? 'good' : 'warn'}>{isConnected ? t('connected') : t('not connected')}</State>
             </td>
             <td>
               <code>{address}</code>
@@ -128,13 +122,10 @@ function Links({ links }: Pick<MemberDetail, 'links'>): VNode {
 }
 
 function Queues({ queues }: Pick<MemberDetail, 'queues'>): VNode {
-  const title = t('Queues', '队列');
+  const title = t('Queues');
   return (
-    <Card
-      title={title}
-      hint={t('Each has a limit. What does not fit is refused.', '每个队列都有上限。放不下的会被拒绝。')}
-    >
-      <Table label={title} heads={[t('Queue', '队列'), t('Length and limit', '长度与上限'), t('Refused', '已拒绝')]}>
+    <Card title={title} hint={t('Each has a limit. What does not fit is refused.')}>
+      <Table label={title} heads={[t('Queue'), t('Length and limit'), t('Refused')]}>
         {queues.map(({ name, length, limit, refused }, at) => (
           <tr key={at}>
             <th scope="row">

@@ -18,7 +18,7 @@ export function notesOf({ notes, faults }: Pick<MemberRow, 'notes' | 'faults'>):
     ...notes.map((note) => <Quote key={note}>{note}</Quote>),
     ...faults.map((fault) => (
       <span key={fault}>
-        {t('injected fault: ', '注入的故障：')}
+        {t('injected fault: ')}
         <Quote>{fault}</Quote>
       </span>
     )),
@@ -61,18 +61,17 @@ export function Journal({ row: { journal } }: { readonly row: MemberRow }): VNod
   return (
     <span class="members-filled">
       <Bar part={journal.bytes} of={journal.bytesMax} health={journal.health} />
-      {t(`${bytes} of ${most}`, `${bytes} / ${most}`)}
+      {t('{bytes} of {most}', { bytes, most })}
     </span>
   );
 }
 
 export function lagText({ lag }: MemberRow): string {
   if (lag === undefined) return NONE;
-  if (lag.slots === 0) return t('none', '无');
-  return t(
-    `${count(lag.slots)} ${lag.slots === 1 ? 'slot' : 'slots'}, most in ${lag.log}`,
-    `${count(lag.slots)} 个槽位，大多在 ${lag.log} 中`,
-  );
+  if (lag.slots === 0) return t('none');
+  return lag.slots === 1
+    ? t('{slots} slot, most in {log}', { slots: count(lag.slots), log: lag.log })
+    : t('{slots} slots, most in {log}', { slots: count(lag.slots), log: lag.log });
 }
 
 /** `2026-12-27 16:20`, in the browser's time zone. */
@@ -81,18 +80,15 @@ export function dateText(atMs: number): string {
 }
 
 export function firstLogs(logsMax: number): string {
-  return t(
-    `The console looks only at the first ${logsMax} logs by name.`,
-    `控制台只查看按名称排序的前 ${logsMax} 个日志。`,
-  );
+  return t('The console looks only at the first {logsMax} logs by name.', { logsMax });
 }
 
 export function verbName(verb: Verb): string {
   return {
-    replace: t('Replace', '替换'),
-    add: t('Add', '添加'),
-    remove: t('Remove', '移除'),
-    quorum: t('Set', '设置'),
+    replace: t('Replace'),
+    add: t('Add'),
+    remove: t('Remove'),
+    quorum: t('Set'),
   }[verb];
 }
 

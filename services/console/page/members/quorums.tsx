@@ -25,17 +25,16 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
     );
   const reset = (
     <button type="button" class="quiet" disabled={lost.length === 0} onClick={() => set({ lose: undefined })}>
-      {t('Back to now', '回到现状')}
+      {t('Back to now')}
     </button>
   );
   const hint = t(
     'A quorum is a set of acceptors that can act without the others. Each one that elects shares an acceptor with each one that chooses, so a new leader always hears of what was chosen.',
-    '法定人数是不需要其他接受者就能行动的一组接受者。每个能选举的集合与每个能选定值的集合至少共有一个接受者，所以新的领导者总能得知已选定的值。',
   );
   return (
-    <Card title={t('Quorums', '法定人数')} hint={hint} tools={reset}>
+    <Card title={t('Quorums')} hint={hint} tools={reset}>
       <fieldset class="members-what-if">
-        <legend class="unseen">{t('What if these acceptors were lost?', '如果失去这些接受者会怎样？')}</legend>
+        <legend class="unseen">{t('What if these acceptors were lost?')}</legend>
         <div
           class={`members-seats ${columns === undefined ? '' : 'grid'} ${stale}`}
           style={{ '--columns': columns ?? 1 }}
@@ -47,14 +46,10 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
         <p class="members-answer" role="status">
           {asked.value === undefined ? (
             <span class="muted">
-              {lost.length === 0
-                ? t('What if? Tick acceptors to pretend that they are lost.', '如果……？勾选接受者，假设它们已失效。')
-                : t('No answer yet …', '还没有结果……')}
+              {lost.length === 0 ? t('What if? Tick acceptors to pretend that they are lost.') : t('No answer yet …')}
             </span>
           ) : (
-            <State health={asked.value.verdict.health}>
-              {t('What if: ', '假设：') + said(asked.value.verdict.text)}
-            </State>
+            <State health={asked.value.verdict.health}>{t('What if: ') + said(asked.value.verdict.text)}</State>
           )}
         </p>
       </fieldset>
@@ -79,27 +74,27 @@ function SeatBox({
 }): VNode {
   const { id, state, weight } = seat;
   const states: Record<Seat['state'], readonly [Health, string]> = {
-    up: ['good', t('votes', '投票')],
-    full: ['bad', t('full', '已满')],
-    out: ['bad', t('out', '失效')],
-    pretended: ['unknown', t('as if lost', '假设失效')],
+    up: ['good', t('votes')],
+    full: ['bad', t('full')],
+    out: ['bad', t('out')],
+    pretended: ['unknown', t('as if lost')],
   };
   const [health, word] = states[state];
   return (
     <label class={`members-seat is-${state}`}>
       <input type="checkbox" checked={isTicked} disabled={state === 'out' && !isTicked} onChange={onToggle} />
-      <span class="unseen">{t('acceptor', '接受者')} </span>
+      <span class="unseen">{t('acceptor')} </span>
       <span class="members-dot">{id}</span> <State health={health}>{word}</State>
-      {weight !== undefined && <span class="hint">{t(`weight ${weight}`, `权重 ${weight}`)}</span>}
+      {weight !== undefined && <span class="hint">{t('weight {weight}', { weight })}</span>}
     </label>
   );
 }
 
 function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly phase: Phase }): VNode {
   const [title, term] = {
-    phase2: [t('To choose a value', '选定一个值'), t('phase 2', '第二阶段')],
-    phase1: [t('To elect or to read', '选出领导者，或读取'), t('phase 1', '第一阶段')],
-    fast: [t('To choose without a leader', '不经领导者选定'), t('fast', '快速')],
+    phase2: [t('To choose a value'), t('phase 2')],
+    phase1: [t('To elect or to read'), t('phase 1')],
+    fast: [t('To choose without a leader'), t('fast')],
   }[phase];
   return (
     <div class="members-line">
@@ -114,7 +109,7 @@ function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly
             {ids.map((id) => (
               <span key={id} class={lacks.includes(id) ? 'members-dot is-gone' : 'members-dot'}>
                 {id}
-                <span class="unseen">{lacks.includes(id) ? t(' missing, ', ' 缺席，') : ', '}</span>
+                <span class="unseen">{lacks.includes(id) ? t(' missing, ') : ', '}</span>
               </span>
             ))}
           </li>
@@ -131,28 +126,20 @@ function More({ count }: { readonly count: number }): VNode | null {
 
 export function LossesCard({ losses, verdict }: { readonly losses: readonly Losses[]; readonly verdict: Told }): VNode {
   const outcomes: Partial<Record<Health, string>> = {
-    good: t('survived', '能容忍'),
-    warn: t('only current leaders go on', '只有现任领导者能继续'),
-    bad: t('stops the cluster', '使集群停止'),
+    good: t('survived'),
+    warn: t('only current leaders go on'),
+    bad: t('stops the cluster'),
   };
   return (
-    <Card
-      title={t('Losses survived just now', '此刻能容忍的失效')}
-      hint={t('Besides the acceptors that are out already.', '不算已经失效的接受者。')}
-    >
+    <Card title={t('Losses survived just now')} hint={t('Besides the acceptors that are out already.')}>
       {losses.length > 0 && <Says told={verdict} />}
       {losses.length === 0 && (
-        <p class="empty">
-          {t(
-            'None: there is no quorum. Bring acceptors back with their disks.',
-            '无：没有法定人数。请让接受者带着各自的磁盘恢复运行。',
-          )}
-        </p>
+        <p class="empty">{t('None: there is no quorum. Bring acceptors back with their disks.')}</p>
       )}
       {losses.map(({ count, verdict: survived, ways, more }) => (
         <div key={count} class="members-line">
           <div>
-            <h3>{t(`Losing ${count} more`, `再失去 ${count} 个`)}</h3>
+            <h3>{t('Losing {count} more', { count })}</h3>
             <Says told={survived} />
           </div>
           <ul class="members-sets">

@@ -19,55 +19,51 @@ export function Tables({ cluster }: { readonly cluster: Members }): VNode {
   const number = (n?: number): string => (n === undefined ? NONE : count(n));
   const add = (
     <ActButton right="operate" onClick={() => set({ act: 'add' })}>
-      {t('Add an acceptor', '添加接受者')}
+      {t('Add an acceptor')}
     </ActButton>
   );
   return (
     <>
       <Card
         class="members-table"
-        title={t('Acceptors', '接受者')}
+        title={t('Acceptors')}
         tools={add}
         hint={t(
           'They promise and vote, and keep both in a journal until learners hold the values. Its size includes preallocated space.',
-          '它们作出承诺并投票，并把两者保存在磁盘日志中，直到学习者保存了这些值。其大小包含预分配的空间。',
         )}
       >
         <Rows
-          label={t('Acceptors', '接受者')}
+          label={t('Acceptors')}
           rows={of('acceptor')}
           hasTls={hasTls}
-          first={[t('Journal', '磁盘日志'), (row) => <Journal row={row} />]}
-          last={[t('Actions', '操作'), (row) => <AcceptorActs row={row} />]}
+          first={[t('Journal'), (row) => <Journal row={row} />]}
+          last={[t('Actions'), (row) => <AcceptorActs row={row} />]}
         />
       </Card>
       <Card
         class="members-table"
-        title={t('Learners', '学习者')}
-        hint={
-          t('They apply what is chosen, and serve reads. ', '它们应用已选定的值，并提供读取。') +
-          (logsMax === undefined ? '' : firstLogs(logsMax))
-        }
+        title={t('Learners')}
+        hint={t('They apply what is chosen, and serve reads. ') + (logsMax === undefined ? '' : firstLogs(logsMax))}
       >
         <Rows
-          label={t('Learners', '学习者')}
+          label={t('Learners')}
           rows={of('learner')}
           hasTls={hasTls}
-          first={[t('Lag', '落后'), lagText]}
-          last={[t('On disk', '磁盘占用'), ({ storeBytes }) => (storeBytes === undefined ? NONE : size(storeBytes))]}
+          first={[t('Lag'), lagText]}
+          last={[t('On disk'), ({ storeBytes }) => (storeBytes === undefined ? NONE : size(storeBytes))]}
         />
       </Card>
       <Card
         class="members-table"
-        title={t('Proposers', '提议者')}
-        hint={t('They take proposals and lead logs. They store nothing.', '它们接收提案并领导日志，不保存任何东西。')}
+        title={t('Proposers')}
+        hint={t('They take proposals and lead logs. They store nothing.')}
       >
         <Rows
-          label={t('Proposers', '提议者')}
+          label={t('Proposers')}
           rows={of('proposer')}
           hasTls={hasTls}
-          first={[t('Logs led', '领导的日志'), ({ leads }) => number(leads)]}
-          last={[t('Logs known', '已知的日志'), ({ logs }) => number(logs)]}
+          first={[t('Logs led'), ({ leads }) => number(leads)]}
+          last={[t('Logs known'), ({ logs }) => number(logs)]}
         />
       </Card>
     </>
@@ -84,25 +80,17 @@ interface RowsProps {
 }
 
 function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
-  if (rows.length === 0)
-    return (
-      <p class="empty">
-        {t(
-          'The console knows of none. Name them in SYNOD_ENDPOINTS.',
-          '控制台不知道任何此类成员。请在 SYNOD_ENDPOINTS 中给出。',
-        )}
-      </p>
-    );
+  if (rows.length === 0) return <p class="empty">{t('The console knows of none. Name them in SYNOD_ENDPOINTS.')}</p>;
   const tls: Column = [
-    t('Certificate', '证书'),
+    t('Certificate'),
     ({ certificate }) => (certificate === undefined ? NONE : <Says told={certificate.verdict} />),
   ];
   const columns: readonly Column[] = [
-    [t('State', '状态'), ({ state }) => <Says told={state} />],
+    [t('State'), ({ state }) => <Says told={state} />],
     first,
-    [t('Address', '地址'), ({ address }) => <code title={address}>{address}</code>],
+    [t('Address'), ({ address }) => <code title={address}>{address}</code>],
     [
-      t('Fullest queue', '最满的队列'),
+      t('Fullest queue'),
       ({ queue }) =>
         queue === undefined ? (
           NONE
@@ -114,14 +102,14 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
         ),
     ],
     [
-      t('Version · up', '版本 · 运行时间'),
+      t('Version · up'),
       ({ version, uptimeMs }) => (uptimeMs === undefined ? NONE : `${version ?? NONE} · ${duration(uptimeMs)}`),
     ],
     ...(hasTls ? [tls] : []),
     last,
   ];
   return (
-    <Table label={label} heads={[t('Member', '成员'), ...columns.map(([head]) => head)]}>
+    <Table label={label} heads={[t('Member'), ...columns.map(([head]) => head)]}>
       {rows.map((row) => {
         const kept = row.journal === undefined || row.journal.health === 'good' ? [] : [row.journal.keptBecause];
         const notes = notesOf({ ...row, notes: [...row.notes, ...kept].filter((note) => note !== '') });
@@ -161,7 +149,7 @@ function AcceptorActs({ row: { id, standby } }: { readonly row: MemberRow }): VN
           key={act}
           right="operate"
           class={act === 'replace' && standby === 'lost' ? 'members-small primary' : 'members-small'}
-          label={verbName(act) + t(` acceptor ${id}`, `接受者 ${id}`)}
+          label={verbName(act) + t(' acceptor {id}', { id })}
           onClick={() => set({ act, id: String(id) })}
         >
           {verbName(act)}

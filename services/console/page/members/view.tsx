@@ -23,7 +23,7 @@ function All(): VNode {
   const loaded = useFeed('members.all', {});
   return (
     <>
-      <h1>{t('Members', '成员')}</h1>
+      <h1>{t('Members')}</h1>
       <Await loaded={loaded}>{(cluster) => <Cluster cluster={cluster} />}</Await>
     </>
   );
@@ -39,7 +39,7 @@ function Cluster({ cluster }: { readonly cluster: Members }): VNode {
           <State health={verdict.health}>{said(verdict.title)}</State>
         </p>
         <p class="members-problems">
-          {problems.total === 0 && verdict.health !== 'unknown' && t('No problems found.', '没有发现问题。')}
+          {problems.total === 0 && verdict.health !== 'unknown' && t('No problems found.')}
           {problems.shown.map(({ key, health, member, title }) => (
             <State key={key} health={health}>
               <a href={member === undefined ? linkTo('overview') : linkTo('members', { member: keyOf(member) })}>

@@ -1,7 +1,7 @@
 /** How old the backup is, what is wrong with it, and what can be restored from it. */
 import type { VNode } from 'preact';
 import type { Backup as Shown, Overview } from '../../api/overview.ts';
-import { t } from '../language.ts';
+import { said, t } from '../language.ts';
 import { State } from '../parts/state.tsx';
 import { duration, moment, size } from '../units.ts';
 
@@ -11,32 +11,21 @@ export function Backup({
   readonly overview: Pick<Overview, 'backup' | 'hasLearner'>;
 }): VNode {
   if (hasLearner === false)
-    return (
-      <p class="empty">
-        {t(
-          'Only learners know the state of the backup, and none answers.',
-          '只有学习者知道备份的状态，但没有学习者应答。',
-        )}
-      </p>
-    );
+    return <p class="empty">{t('Only learners know the state of the backup, and none answers.')}</p>;
   if (backup === undefined)
     return (
       <p class="empty">
-        {t(
-          'No learner that answers knows of a backup. This writes one:',
-          '应答的学习者都不知道有备份。此命令可写入备份：',
-        )}{' '}
-        <code>synod backup</code>
+        {t('No learner that answers knows of a backup. This writes one:')} <code>synod backup</code>
       </p>
     );
   const { health, problems, target, ageMs, bytes, spans } = backup;
   const age = duration(ageMs);
-  const newest = t(`Its newest point is ${age} old.`, `最新的恢复点在 ${age} 前。`);
+  const newest = t('Its newest point is {age} old.', { age });
   return (
     <div class="ov-backup">
       {spans.total > 0 && (health === 'good' ? <State health={health}>{newest}</State> : <p>{newest}</p>)}
       {problems.map(({ title, quote, isWarning }) => {
-        const words = `${t(title.en, title.zh)} ${quote}`;
+        const words = `${said(title)} ${quote}`;
         return isWarning ? (
           <State key={title.en} health="warn">
             {words}
@@ -58,7 +47,7 @@ export function Backup({
 function Spans({ spans }: Pick<Shown, 'spans'>): VNode {
   return (
     <>
-      <h3>{t('Any moment of these spans can be restored', '可恢复到以下时段内的任一时刻')}</h3>
+      <h3>{t('Any moment of these spans can be restored')}</h3>
       <ul>
         {spans.shown.map(({ fromMs, toMs }) => (
           <li key={fromMs}>
@@ -67,10 +56,10 @@ function Spans({ spans }: Pick<Shown, 'spans'>): VNode {
         ))}
       </ul>
       <p class="hint">
-        {t('Times are in your time zone. ', '时间按你所在的时区显示。')}
+        {t('Times are in your time zone. ')}
         {spans.total > spans.shown.length && (
           <>
-            {t('Older spans: ', '更早的时段：')}
+            {t('Older spans: ')}
             <code>synodctl backup list</code>
           </>
         )}

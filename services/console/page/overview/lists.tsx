@@ -11,34 +11,29 @@ import { Lasting } from './verdict.tsx';
 
 function More({ of: { shown, total } }: { readonly of: Some<unknown> }): VNode | null {
   if (total <= shown.length) return null;
-  return <p class="hint">{andMore(total - shown.length) + t(': see synodctl logs', '：见 synodctl logs')}</p>;
+  return <p class="hint">{andMore(total - shown.length) + t(': see synodctl logs')}</p>;
 }
 
 export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly overview: Overview }): VNode {
   const isCertain = span !== undefined || (verdict.canDecide === true && quorum.voting > 0);
   if (logs.total === 0 && !isCertain)
-    return (
-      <p class="empty">
-        {t('The members that answer know no logs; others may.', '已应答的成员不知道任何日志；其他成员可能知道。')}
-      </p>
-    );
+    return <p class="empty">{t('The members that answer know no logs; others may.')}</p>;
   if (logs.total === 0)
     return (
       <p class="empty">
-        {t('No logs yet. The first proposal creates one:', '还没有日志。第一个提案会建立日志：')}{' '}
-        <code>synodctl propose hello</code>
+        {t('No logs yet. The first proposal creates one:')} <code>synodctl propose hello</code>
       </p>
     );
   return (
-    <Scroll label={t('Logs and their leaders', '日志及其领导者')}>
+    <Scroll label={t('Logs and their leaders')}>
       <table class="ov-logs">
         <thead>
           <tr>
-            <th scope="col">{t('Store or log', '存储或日志')}</th>
-            <th scope="col">{t('Leader', '领导者')}</th>
-            <th scope="col">{t('Ballot', '编号')}</th>
+            <th scope="col">{t('Store or log')}</th>
+            <th scope="col">{t('Leader')}</th>
+            <th scope="col">{t('Ballot')}</th>
             <th scope="col" class="number">
-              {t('Slots chosen', '已选定槽位')}
+              {t('Slots chosen')}
             </th>
           </tr>
         </thead>
@@ -68,8 +63,7 @@ export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly o
 }
 
 export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<Overview, 'waits' | 'atMs'> }): VNode {
-  if (waits.total === 0)
-    return <p class="empty">{t('Nothing has waited for more than a second.', '没有等待超过一秒的事项。')}</p>;
+  if (waits.total === 0) return <p class="empty">{t('Nothing has waited for more than a second.')}</p>;
   return (
     <>
       <ul class="ov-troubles ov-waits">
@@ -86,7 +80,7 @@ export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<O
             </span>
             <Lasting since={wait} atMs={atMs} />
             <p>
-              {t('Waiting for: ', '等待：')}
+              {t('Waiting for: ')}
               {said(wait.forWhat)} <Quote>{wait.quote}</Quote>
             </p>
           </li>

@@ -12,7 +12,7 @@ interface LogLinkProps {
 export function LogLink({ log, store, class: name }: LogLinkProps): VNode {
   return (
     <a class={name} href={linkTo('proposals', { log })} title={log}>
-      {store !== undefined && t('store ', '存储 ')}
+      {store !== undefined && t('store ')}
       <bdi>{store ?? log}</bdi>
     </a>
   );

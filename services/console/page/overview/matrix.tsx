@@ -31,12 +31,12 @@ function nameOf({ role, id }: Who): string {
 function wordsOf({ from, to, state, roundTripMs }: Hearing): string {
   const [speaker, hearer] = [nameOf(from), nameOf(to)];
   const words = {
-    heard: t(`${hearer} hears ${speaker}`, `${hearer} 听得到${speaker}`),
-    slow: t(`${hearer} hears ${speaker} late`, `${hearer} 听到${speaker} 有延迟`),
-    unheard: t(`${hearer} does not hear ${speaker}`, `${hearer} 听不到${speaker}`),
-    unknown: t(`not known whether ${hearer} hears ${speaker}`, `不知道${hearer} 是否听得到${speaker}`),
+    heard: t('{hearer} hears {speaker}', { hearer, speaker }),
+    slow: t('{hearer} hears {speaker} late', { hearer, speaker }),
+    unheard: t('{hearer} does not hear {speaker}', { hearer, speaker }),
+    unknown: t('not known whether {hearer} hears {speaker}', { hearer, speaker }),
   }[state];
-  return roundTripMs === undefined ? words : `${words}, ${t('round trip', '往返')} ${duration(roundTripMs)}`;
+  return roundTripMs === undefined ? words : `${words}, ${t('round trip')} ${duration(roundTripMs)}`;
 }
 
 /** Rows and columns that a key moves by. */
@@ -76,8 +76,8 @@ interface CellProps extends Omit<MatrixProps, 'overview'> {
 function Cell({ hearing, onCell, isCut, isStop, onFocus }: CellProps): VNode {
   const { from, to, state, roundTripMs } = hearing;
   const cut = isCut?.(from, to) ?? false;
-  const words = `${wordsOf(hearing)}${cut ? t(' (cut)', '（已切断）') : ''}`;
-  const figure = state === 'unheard' ? t('unheard', '听不到') : roundTripMs === undefined ? '' : duration(roundTripMs);
+  const words = `${wordsOf(hearing)}${cut ? t(' (cut)') : ''}`;
+  const figure = state === 'unheard' ? t('unheard') : roundTripMs === undefined ? '' : duration(roundTripMs);
   const shared = {
     class: `ov-cell ${HEALTHS[state]}${cut ? ' ov-cut' : ''}`,
     title: words,
@@ -88,7 +88,7 @@ function Cell({ hearing, onCell, isCut, isStop, onFocus }: CellProps): VNode {
   const inside = (
     <>
       <Shape health={HEALTHS[state]} />
-      <span aria-hidden="true">{cut ? t('cut', '切断') : figure}</span>
+      <span aria-hidden="true">{cut ? t('cut') : figure}</span>
       <span class="unseen">{words}</span>
     </>
   );
@@ -113,11 +113,11 @@ export function Matrix({ overview: { members, hearings }, onCell, isCut }: Matri
   const stop = byPair.get(focused) ?? hearings[0];
   const edge = (at: number): string => (members[at]?.role === members[at - 1]?.role ? '' : 'ov-first');
   return (
-    <Scroll label={t('The matrix of who hears whom', '谁听得到谁的矩阵')}>
+    <Scroll label={t('The matrix of who hears whom')}>
       <table class="ov-matrix" style={{ minWidth: `${92 + members.length * 54}px` }}>
         <thead>
           <tr>
-            <th scope="col">{t('from ↓ to →', '从 ↓ 到 →')}</th>
+            <th scope="col">{t('from ↓ to →')}</th>
             {members.map((to, at) => (
               <th key={keyOf(to)} scope="col" class={edge(at)}>
                 <span class={`member ${to.role}`}>
@@ -159,10 +159,10 @@ export function Matrix({ overview: { members, hearings }, onCell, isCut }: Matri
 
 export function MatrixLegend(): VNode {
   const words = [
-    ['good', t('heard', '听得到')],
-    ['warn', t('slow', '慢')],
-    ['bad', t('unheard', '听不到')],
-    ['unknown', t('not known', '未知')],
+    ['good', t('heard')],
+    ['warn', t('slow')],
+    ['bad', t('unheard')],
+    ['unknown', t('not known')],
   ] as const;
   return (
     <p class="hint ov-legend">
@@ -171,7 +171,7 @@ export function MatrixLegend(): VNode {
           <Shape health={health} /> {word}
         </span>
       ))}
-      <span>{t('empty: they need not talk', '空白：无需通信')}</span>
+      <span>{t('empty: they need not talk')}</span>
     </p>
   );
 }

@@ -16,9 +16,9 @@ interface PictureProps {
 
 export function MembersPicture({ overview: { members, quorum }, tools }: PictureProps): VNode {
   const roles: readonly (readonly [Role, string, string])[] = [
-    ['proposer', t('Proposers', '提议者'), t('lead logs', '领导日志')],
-    ['acceptor', t('Acceptors', '接受者'), t('vote', '投票')],
-    ['learner', t('Learners', '学习者'), t('apply', '应用')],
+    ['proposer', t('Proposers'), t('lead logs')],
+    ['acceptor', t('Acceptors'), t('vote')],
+    ['learner', t('Learners'), t('apply')],
   ];
   return (
     <div class="ov-picture">
@@ -63,7 +63,7 @@ function Votes({ quorum: { health, acceptors, voting, needed, words } }: { reado
       <div class="ov-seats" aria-hidden="true">
         {Array.from({ length: acceptors }, (_, at) => (
           <span key={at} class={at < voting ? 'ov-taken' : ''}>
-            {at + 1 === needed && <b>{t(`quorum: ${needed}`, `法定人数：${needed}`)}</b>}
+            {at + 1 === needed && <b>{t('quorum: {needed}', { needed })}</b>}
           </span>
         ))}
       </div>

@@ -8,25 +8,20 @@ import { State } from '../parts/state.tsx';
 import { andMore, count, size } from '../units.ts';
 
 export function Stores({ stores: { shown, total } }: { readonly stores: Some<StoreLine> }): VNode {
-  const numbers = [
-    t('Keys', '键'),
-    t('Size / quota', '大小 / 配额'),
-    t('Writes/s', '写入/秒'),
-    t('Reads/s', '读取/秒'),
-  ];
+  const numbers = [t('Keys'), t('Size / quota'), t('Writes/s'), t('Reads/s')];
   return (
-    <Scroll label={t('Stores and their groups', '存储及其所在的组')}>
+    <Scroll label={t('Stores and their groups')}>
       <table>
         <thead>
           <tr>
-            <th scope="col">{t('Store', '存储')}</th>
-            <th scope="col">{t('Group', '组')}</th>
+            <th scope="col">{t('Store')}</th>
+            <th scope="col">{t('Group')}</th>
             {numbers.map((title) => (
               <th key={title} scope="col" class="number">
                 {title}
               </th>
             ))}
-            <th scope="col">{t('Alarms', '告警')}</th>
+            <th scope="col">{t('Alarms')}</th>
           </tr>
         </thead>
         <tbody>
@@ -35,16 +30,14 @@ export function Stores({ stores: { shown, total } }: { readonly stores: Some<Sto
           ))}
         </tbody>
       </table>
-      {total > shown.length && (
-        <p class="hint">{andMore(total - shown.length) + t(': see synodctl store list', '：见 synodctl store list')}</p>
-      )}
+      {total > shown.length && <p class="hint">{andMore(total - shown.length) + t(': see synodctl store list')}</p>}
     </Scroll>
   );
 }
 
 function Line({ store }: { readonly store: StoreLine }): VNode {
   const { name, group, movingTo, keys, bytes, quota, alarms } = store;
-  const faults = [...(store.isUnserved ? [t('not served', '未提供服务')] : []), ...alarms];
+  const faults = [...(store.isUnserved ? [t('not served')] : []), ...alarms];
   return (
     <tr>
       <th scope="row">
@@ -52,16 +45,14 @@ function Line({ store }: { readonly store: StoreLine }): VNode {
           <bdi>{name}</bdi>
         </a>
       </th>
-      <td>
-        {movingTo === null ? <bdi>{group}</bdi> : t(`${group}, moving to ${movingTo}`, `${group}，正迁往 ${movingTo}`)}
-      </td>
+      <td>{movingTo === null ? <bdi>{group}</bdi> : t('{group}, moving to {movingTo}', { group, movingTo })}</td>
       <td class="number">{keys === null ? '–' : count(keys)}</td>
       <td class="number">{bytes === null || quota === null ? '–' : `${size(bytes)} / ${size(quota)}`}</td>
       <td class="number">{count(store.writesPerSecond)}</td>
       <td class="number">{count(store.readsPerSecond)}</td>
       <td>
         {faults.length > 0 && <State health="bad">{faults.join(', ')}</State>}
-        {store.refusedPerSecond > 0 && <State health="warn">{t('at its rate limit', '已达速率上限')}</State>}
+        {store.refusedPerSecond > 0 && <State health="warn">{t('at its rate limit')}</State>}
       </td>
     </tr>
   );

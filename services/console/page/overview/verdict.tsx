@@ -28,22 +28,22 @@ export function Lasting({ since, atMs }: { readonly since: Since; readonly atMs:
   const long = ms < 10_000 ? `${Math.floor(ms / 1_000)} s` : duration(ms);
   const from = clock(since.sinceMs);
   return (
-    <span class="ov-lasting" title={t(`since ${from}`, `自 ${from} 起`)}>
-      {since.orEarlier ? t(`for at least ${long}`, `至少已 ${long}`) : t(`for ${long}`, `已 ${long}`)}
+    <span class="ov-lasting" title={t('since {from}', { from })}>
+      {since.orEarlier ? t('for at least {long}', { long }) : t('for {long}', { long })}
     </span>
   );
 }
 
 function Onward({ trouble: { member, log } }: { readonly trouble: Trouble }): VNode | null {
   const isLive = useSession().source === 'cluster';
-  if (log !== undefined) return <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提案')}</a>;
+  if (log !== undefined) return <a href={linkTo('proposals', { log })}>{t('See its proposals')}</a>;
   if (member === undefined || !isLive) return null;
-  return <a href={linkTo('members', { member: keyOf(member) })}>{t('See the member', '查看该成员')}</a>;
+  return <a href={linkTo('members', { member: keyOf(member) })}>{t('See the member')}</a>;
 }
 
 export function Troubles({ overview }: { readonly overview: Pick<Overview, 'troubles' | 'atMs'> }): VNode {
   const { shown, total } = overview.troubles;
-  if (total === 0) return <p class="empty">{t('No problems found.', '未发现问题。')}</p>;
+  if (total === 0) return <p class="empty">{t('No problems found.|in the overview')}</p>;
   return (
     <ol class="ov-troubles">
       {shown.map((trouble) => (

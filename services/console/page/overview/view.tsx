@@ -29,7 +29,7 @@ export function OverviewView(): VNode {
   const kept = useKept(value);
   return (
     <>
-      <h1 class="unseen">{t('Overview', '概览')}</h1>
+      <h1 class="unseen">{t('Overview')}</h1>
       <Await loaded={{ value: kept, failure }}>{(overview) => <Body overview={overview} at={at} />}</Await>
     </>
   );
@@ -37,7 +37,7 @@ export function OverviewView(): VNode {
 
 function Body({ overview, at }: { readonly overview: Overview; readonly at: number | undefined }): VNode {
   const { span, stores } = overview;
-  const troubles = t('Problems', '问题');
+  const troubles = t('Problems');
   return (
     <>
       <VerdictBanner verdict={overview.verdict} />
@@ -49,44 +49,35 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
           </div>
         </Card>
         <Card
-          title={t('Members', '成员')}
-          hint={t(
-            'A write is committed once a quorum of acceptors votes for it. Learners serve the stores.',
-            '法定人数的接受者投票后，写入即被提交。存储由学习者提供。',
-          )}
+          title={t('Members')}
+          hint={t('A write is committed once a quorum of acceptors votes for it. Learners serve the stores.')}
         >
           <MembersPicture overview={overview} />
         </Card>
-        <Card
-          title={t('Who hears whom', '谁听得到谁')}
-          hint={t('A row speaks, a column listens. Times are round trips.', '行是发送方，列是接收方。时间是往返时间。')}
-        >
+        <Card title={t('Who hears whom')} hint={t('A row speaks, a column listens. Times are round trips.')}>
           <Matrix overview={overview} />
           <MatrixLegend />
         </Card>
         <div class="ov-side">
           <Card
-            title={t('Who leads what', '谁领导什么')}
-            hint={t(
-              'In etcd, a ballot is a term, a slot is an index, and chosen is committed.',
-              '编号相当于 etcd 的任期，槽位相当于索引，选定即提交。',
-            )}
+            title={t('Who leads what')}
+            hint={t('In etcd, a ballot is a term, a slot is an index, and chosen is committed.')}
           >
             <Logs overview={overview} />
           </Card>
           {span === undefined && (
-            <Card title={t('Waiting', '等待中')}>
+            <Card title={t('Waiting')}>
               <Waits overview={overview} />
             </Card>
           )}
         </div>
         {stores !== undefined && stores.total > 0 && (
-          <Card title={t('Stores', '存储')} class="ov-stores-card">
+          <Card title={t('Stores')} class="ov-stores-card">
             <Stores stores={stores} />
           </Card>
         )}
         {span === undefined && (
-          <Card title={t('Backup', '备份')} class="ov-backup-card">
+          <Card title={t('Backup')} class="ov-backup-card">
             <Backup overview={overview} />
           </Card>
         )}
@@ -101,7 +92,7 @@ function Moment({ lengthMs, at = lengthMs }: { readonly lengthMs: number; readon
   const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`;
   return (
     <label class="card ov-moment">
-      {t('Moment', '时刻')}
+      {t('Moment')}
       <input
         type="range"
         min={0}

@@ -52,7 +52,7 @@ export function Confirm({ title, label, run, onClose, waiting, children }: Confi
       <footer class="row">
         {isBusy && waiting !== undefined && <p role="status">{waiting}</p>}
         <button type="button" onClick={close}>
-          {isBusy ? t('Close; it continues', '关闭（操作继续）') : t('Cancel', '取消')}
+          {isBusy ? t('Close; it continues') : t('Cancel')}
         </button>
         <button type="button" class="danger" aria-disabled={run === undefined || isBusy} onClick={act}>
           {isBusy ? `${label} …` : label}
@@ -75,13 +75,10 @@ interface ActButtonProps {
 export function ActButton({ right, onClick, class: name, label, children }: ActButtonProps): VNode {
   const { rights } = useSession();
   const may = rights.includes(right);
-  const why = t(
-    `This needs the right "${right}": see --allow of the console.`,
-    `这需要权限“${right}”：见控制台的 --allow。`,
-  );
+  const why = t('This needs the right "{right}": see --allow of the console.', { right });
   // A title alone reaches neither a keyboard nor a finger.
   const refuse = (): void =>
-    notify(t('Not allowed', '不允许'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none', isOwn: true });
+    notify(t('Not allowed'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none', isOwn: true });
   return (
     <button
       type="button"

@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
-import { isChinese, t } from '../language.ts';
+import { t } from '../language.ts';
 import { isFinal } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 import { Quote } from './quote.tsx';
@@ -40,26 +40,26 @@ export function Scroll({ label, children }: { readonly label: string; readonly c
   );
 }
 
-const CAUSES_ZH: Readonly<Record<string, string>> = {
-  INVALID_ARGUMENT: '输入有误。',
-  OUT_OF_RANGE: '所要的内容超出范围。',
-  PERMISSION_DENIED: '没有权限。',
-  UNAUTHENTICATED: '需要有效的登录。',
-  NOT_FOUND: '找不到所要的内容。',
-  ALREADY_EXISTS: '已经是这样了。',
-  ABORTED: '情况已经变化，请重新查看。',
-  FAILED_PRECONDITION: '目前的状态不允许这样做。',
-  RESOURCE_EXHAUSTED: '超出了限额。',
-  UNAVAILABLE: '暂时得不到应答。',
-  DEADLINE_EXCEEDED: '等待应答超时。',
-};
+const TRANSLATED_CODES = [
+  'INVALID_ARGUMENT',
+  'OUT_OF_RANGE',
+  'PERMISSION_DENIED',
+  'UNAUTHENTICATED',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'ABORTED',
+  'FAILED_PRECONDITION',
+  'RESOURCE_EXHAUSTED',
+  'UNAVAILABLE',
+  'DEADLINE_EXCEEDED',
+] as const;
 
 /** What members and the server say of a failure is English, so the Chinese page goes by its code. */
 function Cause({ failure: { code, message, isOwn } }: { readonly failure: Failure }): VNode {
   if (isOwn === true) return <State health="bad">{message}</State>;
   return (
     <State health="bad">
-      {isChinese() && (CAUSES_ZH[code] ?? '出错了。')}
+      {t(`|${TRANSLATED_CODES.find((each) => each === code) ?? 'UNKNOWN'}`)}
       <Quote>{message}</Quote>
     </State>
   );
@@ -76,11 +76,8 @@ interface FailedProps {
 export function Failed({ failure, title, isAct = false }: FailedProps): VNode {
   const outcome =
     failure.outcome === 'none'
-      ? t('Nothing was changed.', '没有任何改动。')
-      : t(
-          'The outcome is unknown: it may have taken effect, or still may.',
-          '结果未知：可能已经生效，也可能稍后生效。',
-        );
+      ? t('Nothing was changed.')
+      : t('The outcome is unknown: it may have taken effect, or still may.');
   return (
     <p class="failed" role="alert">
       {title !== undefined && <strong>{title}</strong>}
@@ -100,15 +97,15 @@ export function Await<T>({
 }): VNode {
   const { value, failure } = loaded;
   if (value === undefined)
-    return failure === undefined ? <p class="empty">{t('Loading …', '加载中……')}</p> : <Failed failure={failure} />;
+    return failure === undefined ? <p class="empty">{t('Loading …')}</p> : <Failed failure={failure} />;
   return (
     <>
       {failure !== undefined && (
         <p class="failed floating" role="alert">
           <Cause failure={failure} />
           <span>
-            {t('What you see is out of date.', '当前显示的内容已过时。')}
-            {!isFinal(failure) && t(' Trying again …', '正在重试……')}
+            {t('What you see is out of date.')}
+            {!isFinal(failure) && t(' Trying again …')}
           </span>
         </p>
       )}

@@ -55,7 +55,7 @@ export function Notices(): VNode | null {
         <div key={title} class="notice">
           <Failed title={title} failure={failure} isAct={isAct} />
           <button type="button" onClick={() => dismiss(title)}>
-            {t('Close', '关闭')}
+            {t('Close')}
           </button>
         </div>
       ))}

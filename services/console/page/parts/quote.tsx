@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { isChinese } from '../language.ts';
+import { isChinese, t } from '../language.ts';
 
 /** What a member or the system said itself. That is English, so the Chinese page shows it only on request. */
 export function Quote({ children }: { readonly children: string | undefined }): VNode | null {
@@ -10,7 +10,7 @@ export function Quote({ children }: { readonly children: string | undefined }): 
     <span class="quote">
       {isChinese() && (
         <button type="button" aria-expanded={isOpen} onClick={() => setIsOpen(!isOpen)}>
-          英文原文
+          {t('English original')}
         </button>
       )}
       {(isOpen || !isChinese()) && <span lang="en">{children}</span>}

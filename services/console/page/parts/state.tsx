@@ -44,9 +44,7 @@ export function Says({ told: { health, text, quote } }: { readonly told: Told })
 }
 
 export function roleName(role: Role): string {
-  return { proposer: t('proposer', '提议者'), acceptor: t('acceptor', '接受者'), learner: t('learner', '学习者') }[
-    role
-  ];
+  return { proposer: t('proposer'), acceptor: t('acceptor'), learner: t('learner') }[role];
 }
 
 /** A member's name, with the colour of its role. */

@@ -24,14 +24,14 @@ export function Chart({ lanes, scene }: { readonly lanes: readonly string[]; rea
           <li key={at} data-part={row.part}>
             <Drawn lanes={lanes} row={row} />
             <code>
-              <span class="unseen">{`${row.from.join(', ')}${row.to.length > 0 ? ` ${t('to', '发给')} ${row.to.join(', ')}` : ''}: `}</span>
+              <span class="unseen">{`${row.from.join(', ')}${row.to.length > 0 ? ` ${t('to')} ${row.to.join(', ')}` : ''}: `}</span>
               {said(row.text)}
             </code>
           </li>
         ))}
       </ol>
       {scene.rowsOmitted > 0 && (
-        <figcaption class="hint">{t(`and ${scene.rowsOmitted} more rows`, `另有 ${scene.rowsOmitted} 行`)}</figcaption>
+        <figcaption class="hint">{t('and {rowsOmitted} more rows', { rowsOmitted: scene.rowsOmitted })}</figcaption>
       )}
     </figure>
   );

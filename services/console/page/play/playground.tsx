@@ -34,7 +34,7 @@ export function PlaygroundView(): VNode {
   const play = useFeed('play', {});
   return (
     <>
-      <h1>{t('Try to break it', '试着弄坏它')}</h1>
+      <h1>{t('Try to break it')}</h1>
       <Await loaded={play}>{(value) => <Ground play={value} />}</Await>
     </>
   );
@@ -43,19 +43,19 @@ export function PlaygroundView(): VNode {
 function Ground({ play }: { readonly play: Playground }): VNode {
   /** The click that waits for the user's yes. */
   const [asked, setAsked] = useState<Hurt | 'start'>();
-  const heal = (id?: string): void => attempt(t('Heal', '修复'), request('play.heal', { id }));
+  const heal = (id?: string): void => attempt(t('Heal'), request('play.heal', { id }));
   const hurt = (what: Hurt): void =>
-    isArmed ? attempt(t('Inject a fault', '制造故障'), request('play.hurt', what)) : setAsked(what);
-  const start = (): void => (isArmed ? attempt(t('Start', '开始'), request('play.start', {})) : setAsked('start'));
+    isArmed ? attempt(t('Inject a fault'), request('play.hurt', what)) : setAsked(what);
+  const start = (): void => (isArmed ? attempt(t('Start'), request('play.start', {})) : setAsked('start'));
   const hands = { play, hurt, heal };
   const tools = (
     <>
       <ActButton right="faults" class={play.isProbing ? '' : 'primary'} onClick={start}>
-        {play.isProbing ? t('Start over', '重新开始') : t('Start', '开始')}
+        {play.isProbing ? t('Start over') : t('Start')}
       </ActButton>
       {play.isProbing && (
-        <ActButton right="faults" onClick={() => attempt(t('Stop and heal', '停止并修复'), request('play.stop', {}))}>
-          {t('Stop and heal', '停止并修复')}
+        <ActButton right="faults" onClick={() => attempt(t('Stop and heal'), request('play.stop', {}))}>
+          {t('Stop and heal')}
         </ActButton>
       )}
     </>
@@ -72,7 +72,7 @@ function Ground({ play }: { readonly play: Playground }): VNode {
     );
   return (
     <>
-      <Card title={t('Your first task: what is a quorum?', '第一个任务：什么是法定人数？')} tools={tools}>
+      <Card title={t('Your first task: what is a quorum?')} tools={tools}>
         <Task play={play} switchOf={(member) => <AcceptorSwitch hands={hands} member={member} />} />
       </Card>
       <Cluster hands={hands} />
@@ -101,23 +101,18 @@ function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
     if (asked !== 'start') await request('play.hurt', asked);
   };
   return (
-    <Confirm
-      title={t('Disrupt this cluster on purpose?', '要故意弄坏这个集群吗？')}
-      label={t('Let me play', '让我试试')}
-      run={arm}
-      onClose={onClose}
-    >
+    <Confirm title={t('Disrupt this cluster on purpose?')} label={t('Let me play')} run={arm} onClose={onClose}>
       <p>
         {t(
-          `From now on a click here injects a real fault into ${name}, without another question. All its clients will feel it. Each fault ends by itself after ${FAULT_MINUTES} minutes.`,
-          `从现在起，这里的每次点击都会在${name}上制造真实的故障，不再询问。它的所有客户端都会受影响。每个故障在 ${FAULT_MINUTES} 分钟后自行结束。`,
+          'From now on a click here injects a real fault into {name}, without another question. All its clients will feel it. Each fault ends by itself after {faultMinutes} minutes.',
+          { name, faultMinutes: FAULT_MINUTES },
         )}
-        {asked !== 'start' && t(' The fault that you just clicked is the first.', '你刚才点的故障是第一个。')}
+        {asked !== 'start' && t(' The fault that you just clicked is the first.')}
       </p>
       <p>
         {t(
-          `While this view is open, the console proposes a value every second to the log ${PROBE_LOG}, of which learners keep the last ${PROBE_SLOTS} slots.`,
-          `此视图打开期间，控制台每秒向日志 ${PROBE_LOG} 提议一个值；学习者只保留它最后 ${PROBE_SLOTS} 个槽位。`,
+          'While this view is open, the console proposes a value every second to the log {probeLog}, of which learners keep the last {probeSlots} slots.',
+          { probeLog: PROBE_LOG, probeSlots: PROBE_SLOTS },
         )}
       </p>
     </Confirm>
@@ -136,7 +131,7 @@ function AcceptorSwitch({
   readonly member: Who;
 }): VNode {
   const fault = faultAt(play, member, ['isolate', 'pause', 'kill']);
-  const words = fault === undefined ? t('Cut off', '切断') : t('Bring back', '接回');
+  const words = fault === undefined ? t('Cut off') : t('Bring back');
   return (
     <ActButton
       right="faults"
@@ -150,10 +145,10 @@ function AcceptorSwitch({
 
 function MemberTools({ hands: { play, hurt, heal }, member }: { readonly hands: Hands; readonly member: Who }): VNode {
   const words = {
-    isolate: t('Cut off', '切断'),
-    delay: t('Delay', '延迟'),
-    pause: t('Pause', '暂停'),
-    kill: t('Kill', '杀死'),
+    isolate: t('Cut off'),
+    delay: t('Delay'),
+    pause: t('Pause'),
+    kill: t('Kill'),
   };
   const kinds = MEMBER_HURTS.filter((kind) => play.hasProcesses || kind === 'isolate' || kind === 'delay');
   return (
@@ -191,37 +186,30 @@ function Cluster({ hands }: { readonly hands: Hands }): VNode {
   const ways = (
     <>
       <button type="button" aria-pressed={kind === 'cut'} onClick={() => set({ cut: undefined })}>
-        {t('Both ways', '双向')}
+        {t('Both ways')}
       </button>
       <button type="button" aria-pressed={kind === 'one-way'} onClick={() => set({ cut: 'one-way' })}>
-        {t('One way', '单向')}
+        {t('One way')}
       </button>
     </>
   );
   const noProcesses = t(
     ' Only the console of npm start can pause and kill: this one did not start the members. To the others, a member that is cut off looks much the same.',
-    '只有 npm start 的控制台能暂停和杀死成员：这些成员不是本控制台启动的。在其他成员看来，被切断的成员也差不多。',
   );
   return (
     <>
       <VerdictBanner verdict={overview.verdict} />
       <div class="columns">
-        <Card
-          title={t('Disrupt a member', '弄坏一个成员')}
-          hint={t('A second click heals.', '再点一次即可修复。') + (play.hasProcesses ? '' : noProcesses)}
-        >
+        <Card title={t('Disrupt a member')} hint={t('A second click heals.') + (play.hasProcesses ? '' : noProcesses)}>
           <MembersPicture
             overview={overview}
             tools={({ role, id }) => <MemberTools hands={hands} member={{ role, id }} />}
           />
         </Card>
         <Card
-          title={t('Cut a link', '切断一条链路')}
+          title={t('Cut a link')}
           tools={ways}
-          hint={t(
-            'Click a cell to cut the messages from its row to its column, and again to heal.',
-            '点击一格，切断从该行成员发往该列成员的消息；再点一次即可修复。',
-          )}
+          hint={t('Click a cell to cut the messages from its row to its column, and again to heal.')}
         >
           <Matrix overview={overview} onCell={onCell} isCut={(from, to) => cutOf(from, to) !== undefined} />
         </Card>
@@ -231,10 +219,10 @@ function Cluster({ hands }: { readonly hands: Hands }): VNode {
 }
 
 function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
-  const title = t('Faults in force', '生效中的故障');
+  const title = t('Faults in force');
   const all = (
     <ActButton right="faults" onClick={() => heal()}>
-      {t('Heal everything', '全部修复')}
+      {t('Heal everything')}
     </ActButton>
   );
   return (
@@ -243,10 +231,9 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
         {play.faultsUnknown !== null && <State health="warn">{said(play.faultsUnknown)}</State>}
         {play.faults.length === 0 && play.faultsUnknown === null && (
           <p class="empty">
-            {t(
-              `None. Those that you inject end by themselves after ${FAULT_MINUTES} minutes.`,
-              `没有。你制造的故障会在 ${FAULT_MINUTES} 分钟后自行结束。`,
-            )}
+            {t('None. Those that you inject end by themselves after {faultMinutes} minutes.', {
+              faultMinutes: FAULT_MINUTES,
+            })}
           </p>
         )}
         <ul class="pl-faults">
@@ -256,8 +243,8 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
                 {said(text)} <Quote>{quote}</Quote>
               </span>
               <span class="hint">{leftText(secondsLeft)}</span>
-              <ActButton right="faults" label={`${t('Heal', '修复')}: ${said(text)}`} onClick={() => heal(id)}>
-                {t('Heal', '修复')}
+              <ActButton right="faults" label={`${t('Heal')}: ${said(text)}`} onClick={() => heal(id)}>
+                {t('Heal')}
               </ActButton>
             </li>
           ))}
@@ -269,21 +256,17 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
 }
 
 function leftText(seconds: number | null): string {
-  if (seconds === null) return t('has no end', '不会自行结束');
+  if (seconds === null) return t('has no end');
   const left = minutes(seconds);
-  return t(`ends in ${left}`, `${left} 后结束`);
+  return t('ends in {left}', { left });
 }
 
 function Story({ story }: Pick<Playground, 'story'>): VNode {
-  const title = t('What came of it', '结果如何');
+  const title = t('What came of it');
   return (
     <Card title={title}>
       <div class="pl-list" role="group" aria-label={title} tabIndex={0}>
-        {story.length === 0 && (
-          <p class="empty">
-            {t('What you do, and what the cluster does then, appears here.', '你的操作和集群的反应会显示在这里。')}
-          </p>
-        )}
+        {story.length === 0 && <p class="empty">{t('What you do, and what the cluster does then, appears here.')}</p>}
         <ol class="pl-story" aria-live="polite">
           {story.map(({ number, atMs, ...told }) => (
             <li key={number}>

@@ -16,15 +16,8 @@ interface TaskProps {
 export function Task({ play, switchOf }: TaskProps): VNode {
   const { step, hint, outcome, acceptors, beats, isProbing } = play;
   const at = TASK_STEPS.indexOf(step);
-  const steps = [
-    t('Take one acceptor away', '拿走一个接受者'),
-    t('Make it stop deciding', '让它停止决定'),
-    t('Heal it', '把它修好'),
-  ];
-  const invitation = t(
-    'Press Start. The console then proposes a value every second, and you see who votes for it.',
-    '按“开始”。控制台随后每秒提议一个值，你能看到谁为它投票。',
-  );
+  const steps = [t('Take one acceptor away'), t('Make it stop deciding'), t('Heal it')];
+  const invitation = t('Press Start. The console then proposes a value every second, and you see who votes for it.');
   return (
     <div class="pl-task">
       <div class="pl-lesson">
@@ -33,7 +26,7 @@ export function Task({ play, switchOf }: TaskProps): VNode {
             <li key={index} aria-current={index === at ? 'step' : undefined} class={index < at ? 'pl-done' : ''}>
               <b aria-hidden="true">{index < at ? '✓' : index + 1}</b>
               {words}
-              {index < at && <span class="unseen">{t(' (done)', '（已完成）')}</span>}
+              {index < at && <span class="unseen">{t(' (done)')}</span>}
             </li>
           ))}
         </ol>
@@ -41,9 +34,9 @@ export function Task({ play, switchOf }: TaskProps): VNode {
           {isProbing || step === 'done' ? said(hint) : invitation}
         </p>
         <p class={step === 'done' ? 'hint' : 'hint pl-later'}>
-          {t('Heal the faults that are left, then ', '修复剩下的故障，然后')}
-          <a href={linkTo('play', { tour: 'basic' })}>{t('watch two proposers duel', '看两个提议者对决')}</a>
-          {t('.', '。')}
+          {t('Heal the faults that are left, then ')}
+          <a href={linkTo('play', { tour: 'basic' })}>{t('watch two proposers duel')}</a>
+          {t('.')}
         </p>
       </div>
       <div class={isProbing ? 'pl-votes' : 'pl-votes pl-resting'}>
@@ -55,18 +48,15 @@ export function Task({ play, switchOf }: TaskProps): VNode {
           </div>
         ))}
         <div class="pl-lane pl-sum">
-          <b>{t('Chosen?', '被选定？')}</b>
+          <b>{t('Chosen?')}</b>
           <Strip beats={beats}>{({ slot }) => <Shape health={slot === null ? 'bad' : 'good'} />}</Strip>
         </div>
         <p class="pl-outcome">
           <Says told={outcome} />
         </p>
         <p class="hint">
-          {t(
-            'One column a second, the newest on the right. A dot is a vote. ',
-            '每秒一列，最新的在右边。一个圆点是一票。',
-          )}
-          <a href={linkTo('proposals', { log: PROBE_LOG })}>{t('See these proposals', '查看这些提案')}</a>
+          {t('One column a second, the newest on the right. A dot is a vote. ')}
+          <a href={linkTo('proposals', { log: PROBE_LOG })}>{t('See these proposals')}</a>
         </p>
       </div>
     </div>
@@ -98,9 +88,6 @@ function Strip({
 function titleOf({ atMs, value, slot, waitedMs }: Beat): string {
   const long = duration(waitedMs);
   return slot === null
-    ? t(`${clock(atMs)}: value ${value} has waited for ${long}`, `${clock(atMs)}：值 ${value} 已等待 ${long}`)
-    : t(
-        `${clock(atMs)}: value ${value} was chosen in slot ${slot} after ${long}`,
-        `${clock(atMs)}：值 ${value} 用时 ${long}，在槽位 ${slot} 被选定`,
-      );
+    ? t('{time}: value {value} has waited for {long}', { time: clock(atMs), value, long })
+    : t('{time}: value {value} was chosen in slot {slot} after {long}', { time: clock(atMs), value, slot, long });
 }

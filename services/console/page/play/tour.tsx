@@ -15,11 +15,11 @@ import { Chart } from './chart.tsx';
 
 function titleOf(name: TourName): string {
   return {
-    partition: t('Partitions', '分区'),
-    basic: t('A duel', '一场对决'),
-    multi: t('A leader is lost', '领导者失联'),
-    learner: t('A learner catches up', '学习者追上来'),
-    fast: t('Fast Paxos', '快速 Paxos'),
+    partition: t('Partitions'),
+    basic: t('A duel'),
+    multi: t('A leader is lost'),
+    learner: t('A learner catches up'),
+    fast: t('Fast Paxos'),
   }[name];
 }
 
@@ -32,11 +32,8 @@ export function Tours({ version }: { readonly version: unknown }): VNode {
   const offers = useQuery('tours', {}, version);
   return (
     <Card
-      title={t('Guided tours', '导览')}
-      hint={t(
-        'Each is played on this cluster, step by step. What it states is checked against the members’ events.',
-        '每个导览都在这个集群上一步步真实上演。它的每个论断都会用成员的事件来核对。',
-      )}
+      title={t('Guided tours')}
+      hint={t('Each is played on this cluster, step by step. What it states is checked against the members’ events.')}
     >
       <Await loaded={offers}>
         {(all) => (
@@ -45,11 +42,7 @@ export function Tours({ version }: { readonly version: unknown }): VNode {
               <li key={name}>
                 <a href={linkTo('play', { tour: name })}>{titleOf(name)}</a>
                 <p>{said(about)}</p>
-                {refusal !== null && (
-                  <p class="hint">
-                    {t('Not on this cluster now. Open it to see why.', '此集群目前无法演示。打开可看原因。')}
-                  </p>
-                )}
+                {refusal !== null && <p class="hint">{t('Not on this cluster now. Open it to see why.')}</p>}
               </li>
             ))}
           </ul>
@@ -61,8 +54,8 @@ export function Tours({ version }: { readonly version: unknown }): VNode {
 
 function StopButton(): VNode {
   return (
-    <ActButton right="faults" onClick={() => attempt(t('Stop the tour', '停止导览'), request('tour.stop', {}))}>
-      {t('Stop and heal', '停止并修复')}
+    <ActButton right="faults" onClick={() => attempt(t('Stop the tour'), request('tour.stop', {}))}>
+      {t('Stop and heal')}
     </ActButton>
   );
 }
@@ -72,7 +65,7 @@ export function RunningTour({ name }: { readonly name: TourName }): VNode {
   return (
     <div class="card row">
       <p>
-        {t('One tour runs at a time, and this one is running: ', '同一时间只能进行一个导览，正在进行的是：')}
+        {t('One tour runs at a time, and this one is running: ')}
         <a href={linkTo('play', { tour: name })}>{titleOf(name)}</a>
       </p>
       <StopButton />
@@ -84,8 +77,8 @@ export function TourView({ name }: { readonly name: TourName }): VNode {
   const feed = useFeed('tour', {});
   return (
     <div class="stack pl-tour">
-      <a href={linkTo('play')}>{t('← Try to break it', '← 试着弄坏它')}</a>
-      <h1>{t(`Tour: ${titleOf(name)}`, `导览：${titleOf(name)}`)}</h1>
+      <a href={linkTo('play')}>{t('← Try to break it')}</a>
+      <h1>{t('Tour: {name}', { name: titleOf(name) })}</h1>
       <Await loaded={feed}>{({ tour }) => <Played name={name} last={tour} />}</Await>
     </div>
   );
@@ -107,7 +100,6 @@ function Played({ name, last }: { readonly name: TourName; readonly last: Tour |
         <p class="hint">
           {t(
             'p is a proposer, a an acceptor, l a learner; ballot 2.p1 is round 2 of proposer 1, and the round counts first, then the proposer. A slot is a place in a log. In phase 1 acceptors promise to refuse lower ballots; in phase 2 they vote. Dots send and arrowheads receive. A shaded lane is cut off.',
-            'p 是提议者，a 是接受者，l 是学习者；编号 2.p1 是提议者 1 的第 2 轮，比较时先看轮次，再看提议者。槽位是日志中的一个位置。第一阶段，接受者承诺拒绝更小的编号；第二阶段，它们投票。圆点是发送方，箭头是接收方。有阴影的泳道已被切断。',
           )}
         </p>
       </div>
@@ -130,7 +122,7 @@ interface SceneProps {
 
 function Scene({ number, scene, lanes }: SceneProps): VNode {
   return (
-    <Card class="pl-scene" title={t(`Step ${number}`, `第 ${number} 步`)}>
+    <Card class="pl-scene" title={t('Step {number}', { number })}>
       <div class="columns">
         <div class="stack">
           <p class="pl-told">{said(scene.text)}</p>
@@ -142,7 +134,7 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
                   <p>{said(text)}</p>
                   {check !== undefined && (
                     <p class="hint">
-                      {check.holds ? t('Checked: ', '已核对：') : t('Contradicted: ', '与事件不符：')}
+                      {check.holds ? t('Checked: ') : t('Contradicted: ')}
                       <Quote>{check.because}</Quote>
                     </p>
                   )}
@@ -162,11 +154,11 @@ function Status({ tour }: { readonly tour: Tour }): VNode {
   if (next !== null)
     return (
       <p>
-        <b>{t(`Step ${scenes.length + 1}: `, `第 ${scenes.length + 1} 步：`)}</b>
+        <b>{t('Step {count}: ', { count: scenes.length + 1 })}</b>
         {said(next)} {note !== null && <Says told={note} />}
       </p>
     );
-  if (end === null) return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
+  if (end === null) return <p class="muted">{t('The cluster is at work …')}</p>;
   return (
     <p>
       <Says told={end} />
@@ -188,45 +180,45 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
   const isOff = tour?.state === 'playing';
   const goOn = (): void => {
     if (isOff) return;
-    if (runs) attempt(t('Next', '下一步'), request('tour.next', { played: tour?.scenes.length ?? 0 }));
+    if (runs) attempt(t('Next'), request('tour.next', { played: tour?.scenes.length ?? 0 }));
     else setIsAsking(true);
   };
-  const start = tour === null ? t('Start the tour', '开始导览') : t('Play it again', '再演一遍');
+  const start = tour === null ? t('Start the tour') : t('Play it again');
   return (
     <div class="card pl-controls" data-state={tour?.state}>
       <div role="status">
         {tour !== null && <Status tour={tour} />}
         {!runs && refusal !== null && (
           <State health="unknown">
-            {t('Not on this cluster now: ', '此集群目前无法演示：')}
+            {t('Not on this cluster now: ')}
             <Quote>{refusal}</Quote>
           </State>
         )}
-        {tour === null && refusal === null && t('Each step waits for you.', '每一步都会等你。')}
+        {tour === null && refusal === null && t('Each step waits for you.')}
       </div>
       <div class="row">
         {runs && <StopButton />}
         {['warn', 'bad'].includes(tour?.end?.health ?? '') && (
-          <ActButton right="faults" onClick={() => attempt(t('Heal', '修复'), request('play.heal', {}))}>
-            {t('Heal everything', '全部修复')}
+          <ActButton right="faults" onClick={() => attempt(t('Heal'), request('play.heal', {}))}>
+            {t('Heal everything')}
           </ActButton>
         )}
         {/* One button throughout, so that the keyboard's focus stays on it. */}
         <button key="on" type="button" class="primary" aria-disabled={isOff} onClick={goOn}>
-          {runs ? t('Next', '下一步') : start}
+          {runs ? t('Next') : start}
         </button>
       </div>
       {isAsking && (
         <Confirm
-          title={t('Play this tour on the cluster?', '要在集群上进行这个导览吗？')}
-          label={t('Play', '开始')}
+          title={t('Play this tour on the cluster?')}
+          label={t('Play')}
           run={() => request('play.heal', {}).then(() => request('tour.start', { name }))}
           onClose={() => setIsAsking(false)}
         >
           <p>
             {t(
-              `All faults in force are healed first, whoever injected them. The tour then writes to new logs in ${cluster} and cuts members off from one another, which all its clients will feel. Its faults are healed when it ends, when you stop it, or soon after you leave this page.`,
-              `所有生效中的故障会先被修复，不论是谁制造的。随后导览会向${cluster}的新日志写入，并切断成员之间的联系，所有客户端都会受影响。导览结束、被你停止或你离开此页后不久，故障都会修复。`,
+              'All faults in force are healed first, whoever injected them. The tour then writes to new logs in {cluster} and cuts members off from one another, which all its clients will feel. Its faults are healed when it ends, when you stop it, or soon after you leave this page.',
+              { cluster },
             )}
           </p>
         </Confirm>

@@ -24,7 +24,7 @@ function Choice({
   const value = params[name] ?? '';
   // A link may name what is not on offer.
   const linked: Options = value === '' || options.some(([each]) => each === value) ? [] : [[value, value]];
-  const all: Options = [['', t('all', '全部')], ...options, ...linked];
+  const all: Options = [['', t('all')], ...options, ...linked];
   return (
     <label>
       <span>{label}</span>
@@ -46,27 +46,27 @@ export function Filters({ logs = [], members = [] }: Partial<Pick<Listing, 'logs
     ...members.map(({ role, id }) => [`${role}-${id}`, `${roleName(role)} ${id}`] as const),
   ];
   const outcomes: Options = [
-    ['chosen', t('chosen', '已选定')],
-    ['waiting', t('waiting', '等待中')],
-    ['refused', t('refused', '被拒绝')],
-    ['unknown', t('unknown', '未知')],
+    ['chosen', t('chosen')],
+    ['waiting', t('waiting')],
+    ['refused', t('refused')],
+    ['unknown', t('unknown')],
   ];
   return (
     <div class="proposals-filters" role="search">
       <label>
-        <span>{t('Find', '查找')}</span>
+        <span>{t('Find')}</span>
         <input
           key={params['find']}
           type="search"
           maxLength={1_024}
-          placeholder={t('key, log, rev 17, #slot, id', '键、日志、rev 17、#槽位或 id')}
+          placeholder={t('key, log, rev 17, #slot, id')}
           defaultValue={params['find'] ?? ''}
           onChange={({ currentTarget }) => set({ find: currentTarget.value.trim(), at: undefined })}
         />
       </label>
-      <Choice name="log" label={t('Log', '日志')} options={logs.map(({ log, name }) => [log, said(name)])} />
-      <Choice name="role" label={t('Role', '角色')} options={roles} />
-      <Choice name="outcome" label={t('Outcome', '结果')} options={outcomes} />
+      <Choice name="log" label={t('Log')} options={logs.map(({ log, name }) => [log, said(name)])} />
+      <Choice name="role" label={t('Role')} options={roles} />
+      <Choice name="outcome" label={t('Outcome')} options={outcomes} />
     </div>
   );
 }
@@ -81,21 +81,21 @@ export function Transport({ places }: { readonly places: Listing['places'] | und
     </button>
   );
   return (
-    <div class="row" role="group" aria-label={t('Move through time', '在时间中移动')}>
-      {!isLive && move(t('Start', '开头'), places?.first)}
-      {move(t('Step back', '后退一步'), places?.back)}
-      {move(t('Step forward', '前进一步'), places?.on)}
-      {!isLive && move(t('End', '结尾'), isPaused ? '' : undefined)}
+    <div class="row" role="group" aria-label={t('Move through time')}>
+      {!isLive && move(t('Start|of a recording'), places?.first)}
+      {move(t('Step back'), places?.back)}
+      {move(t('Step forward'), places?.on)}
+      {!isLive && move(t('End'), isPaused ? '' : undefined)}
       {isLive &&
         (isPaused
-          ? move(t('Go live', '回到实时'), '', 'primary proposals-pause')
-          : move(t('Pause', '暂停'), places?.here, 'proposals-pause'))}
+          ? move(t('Go live'), '', 'primary proposals-pause')
+          : move(t('Pause'), places?.here, 'proposals-pause'))}
     </div>
   );
 }
 
 export function TestButton({ class: name = '' }: { readonly class?: string }): VNode {
-  const title = t('Propose a test value', '提议一个测试值');
+  const title = t('Propose a test value');
   return (
     <ActButton right="write" class={name} onClick={() => attempt(title, request('proposals.test', {}))}>
       {title}

@@ -48,7 +48,7 @@ export function Lanes({ proposal: { lanes, steps, sentence }, current }: LanesPr
         ))}
       </div>
       <div ref={frame}>
-        <Scroll label={t('Lanes', '泳道')}>
+        <Scroll label={t('Lanes')}>
           <svg width={width} height={lanes.length * LANE} role="img" aria-label={said(sentence)}>
             {lanes.map(({ role, remark }, at) => (
               <g key={at} class={role}>

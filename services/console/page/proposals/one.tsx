@@ -14,7 +14,6 @@ import { Writes } from './writes.tsx';
 export function lanesHint(): string {
   return t(
     'Time runs to the right, stretched where steps are close. Arrows are messages. Each member measures the times in its own lane.',
-    '时间向右推进，步骤密集处被拉开。箭头表示消息。每条泳道里的时间由该成员自己测量。',
   );
 }
 
@@ -24,7 +23,7 @@ export function OneProposal({ which }: { readonly which: Which }): VNode {
   return (
     <>
       <div class="proposals-head">
-        <h1>{t('A proposal', '一个提案')}</h1>
+        <h1>{t('A proposal')}</h1>
         <a
           href={linkTo('proposals', {
             ...params,
@@ -34,7 +33,7 @@ export function OneProposal({ which }: { readonly which: Which }): VNode {
             step: undefined,
           })}
         >
-          {t('← All proposals', '← 全部提案')}
+          {t('← All proposals')}
         </a>
       </div>
       <Await loaded={loaded}>
@@ -55,10 +54,10 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
   const tools = (
     <>
       <button type="button" onClick={() => go((current ?? steps.length) - 1)}>
-        {t('Previous step', '上一步')}
+        {t('Previous step')}
       </button>
       <button type="button" onClick={() => go((current ?? -1) + 1)}>
-        {t('Next step', '下一步')}
+        {t('Next step')}
       </button>
     </>
   );
@@ -80,7 +79,7 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
           </p>
         ))}
       </div>
-      <Card title={t('Its way through the cluster', '它在集群中的路径')} hint={lanesHint()} tools={tools}>
+      <Card title={t('Its way through the cluster')} hint={lanesHint()} tools={tools}>
         <Lanes proposal={proposal} current={current} />
         <p class="proposals-told" role="status">
           {step !== undefined && lane !== undefined && (
@@ -100,22 +99,22 @@ function Facts({ proposal: { row, id } }: { readonly proposal: Proposal }): VNod
   return (
     <dl class="proposals-facts">
       <div>
-        <dt>{t('Time', '时间')}</dt>
+        <dt>{t('Time')}</dt>
         <dd>{clock(row.atMs)}</dd>
       </div>
       <div>
-        <dt>{t('Log', '日志')}</dt>
+        <dt>{t('Log')}</dt>
         <dd>
           <a href={linkTo('proposals', { log: row.log })}>{said(row.logName)}</a>
         </dd>
       </div>
       <div>
-        <dt>{t('What', '内容')}</dt>
+        <dt>{t('What')}</dt>
         <dd>{row.writes === undefined ? <bdi>{said(row.what)}</bdi> : <Writes writes={row.writes} />}</dd>
       </div>
       {row.cause !== undefined && (
         <div>
-          <dt>{t('Longest step', '最耗时的步骤')}</dt>
+          <dt>{t('Longest step')}</dt>
           <dd>{said(row.cause)}</dd>
         </div>
       )}
@@ -136,18 +135,18 @@ function StepTable({
   readonly proposal: Proposal;
   readonly current: number | undefined;
 }): VNode {
-  const title = t('Steps', '步骤');
+  const title = t('Steps');
   return (
     <Card title={title}>
-      <Scroll label={t('Table of steps', '步骤表')}>
+      <Scroll label={t('Table of steps')}>
         <table class="proposals-steps">
           <thead>
             <tr>
-              <th class="number">{t('At', '时刻')}</th>
-              <th>{t('Member', '成员')}</th>
-              <th>{t('Step', '步骤')}</th>
-              <th>{t('What it does', '它做了什么')}</th>
-              <th class="number">{t('After its last step', '距它的上一步')}</th>
+              <th class="number">{t('At')}</th>
+              <th>{t('Member')}</th>
+              <th>{t('Step')}</th>
+              <th>{t('What it does')}</th>
+              <th class="number">{t('After its last step')}</th>
             </tr>
           </thead>
           <tbody>

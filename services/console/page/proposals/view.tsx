@@ -51,7 +51,7 @@ function AllProposals(): VNode {
   return (
     <>
       <div class="proposals-head">
-        <h1>{t('Proposals', '提案')}</h1>
+        <h1>{t('Proposals')}</h1>
         <p class="proposals-coverage">
           {listing !== undefined && (
             <>
@@ -93,7 +93,7 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
   const { shown: proposal, handlers } = useHeld(newest, query);
   const { row, sentence, quote } = proposal;
   return (
-    <section class="card" aria-label={t('One proposal, step by step', '一个提案的每一步')}>
+    <section class="card" aria-label={t('One proposal, step by step')}>
       <div class="proposals-featured">
         <p class="proposals-sentence">
           <Shape health={row.health} />{' '}
@@ -105,7 +105,7 @@ function Featured({ newest, query }: { readonly newest: Proposal } & Queried): V
           {said(sentence)} <Quote>{quote}</Quote>
         </p>
         <a href={linkTo('proposals', { ...params, proposal: row.key })} {...handlers}>
-          {t('Details', '详情')}
+          {t('Details')}
         </a>
       </div>
       <Lanes proposal={proposal} />
@@ -121,16 +121,13 @@ function Empty({ isIdle, told, folded }: NonNullable<Listing['empty']> & Pick<Li
       {isIdle ? (
         <>
           <p class="muted">
-            {t(
-              'Each write will appear here with every step that it takes. Try one in the log console-test, or run',
-              '每次写入都会连同它的每一步显示在这里。可以在日志 console-test 中试一次，或运行',
-            )}{' '}
+            {t('Each write will appear here with every step that it takes. Try one in the log console-test, or run')}{' '}
             <code>synodctl propose hello</code>
           </p>
           <TestButton class="primary" />
         </>
       ) : (
-        <a href={linkTo('proposals')}>{t('Show the newest proposals', '显示最新的提案')}</a>
+        <a href={linkTo('proposals')}>{t('Show the newest proposals')}</a>
       )}
       <Folded folded={folded} />
     </div>
@@ -150,19 +147,16 @@ function Folded({ folded }: Pick<Listing, 'folded'>): VNode | null {
   if (params['show'] === 'all')
     return (
       <p class="hint proposals-folded">
-        <a href={linkTo('proposals', { ...params, show: undefined })}>
-          {t('Fold away commands that changed no key', '折叠未改动任何键的命令')}
-        </a>
+        <a href={linkTo('proposals', { ...params, show: undefined })}>{t('Fold away commands that changed no key')}</a>
       </p>
     );
   if (folded === 0) return null;
   return (
     <p class="hint proposals-folded">
-      {t(
-        `Commands that changed no key, such as renewals of leases, are folded away: ${count(folded)}. `,
-        `已折叠 ${count(folded)} 条未改动任何键的命令，例如租约续期。`,
-      )}
-      <a href={linkTo('proposals', { ...params, show: 'all' })}>{t('Show them', '显示它们')}</a>
+      {t('Commands that changed no key, such as renewals of leases, are folded away: {folded}. ', {
+        folded: count(folded),
+      })}
+      <a href={linkTo('proposals', { ...params, show: 'all' })}>{t('Show them')}</a>
     </p>
   );
 }
@@ -181,30 +175,23 @@ function List({
   const tools = (
     <>
       <a href={linkTo('proposals', { ...params, order: isSlowest ? undefined : 'slowest' })}>
-        {isSlowest ? t('Newest first', '最新的在前') : t('Slowest first', '最慢的在前')}
+        {isSlowest ? t('Newest first') : t('Slowest first')}
       </a>
-      {isLive &&
-        (isHeld ? (
-          <span class="hint">{t('Held while you are in the list', '停留在列表中时暂不刷新')}</span>
-        ) : (
-          <TestButton />
-        ))}
+      {isLive && (isHeld ? <span class="hint">{t('Held while you are in the list')}</span> : <TestButton />)}
     </>
   );
-  const title = isLive ? t('Newest', '最新') : t('Up to this point', '到此为止');
+  const title = isLive ? t('Newest') : t('Up to this point');
   return (
-    <Card title={isSlowest ? t('Slowest', '最慢') : title} tools={tools}>
+    <Card title={isSlowest ? t('Slowest') : title} tools={tools}>
       <table class={`proposals-list ${isSlowest ? 'proposals-slowest' : ''}`}>
         <thead>
           <tr>
-            <th class="proposals-when">{t('Time', '时间')}</th>
-            <th class="proposals-where">{t('Log and slot', '日志和槽位')}</th>
-            <th class="proposals-what">{t('What', '内容')}</th>
-            <th class="proposals-way">
-              {isSlowest ? t('Longest step', '最耗时的步骤') : `${t('Steps', '步骤')}, 0 – ${duration(spanMs)}`}
-            </th>
-            <th class="proposals-took number">{t('Took', '耗时')}</th>
-            <th class="proposals-outcome">{t('Outcome', '结果')}</th>
+            <th class="proposals-when">{t('Time')}</th>
+            <th class="proposals-where">{t('Log and slot')}</th>
+            <th class="proposals-what">{t('What')}</th>
+            <th class="proposals-way">{isSlowest ? t('Longest step') : `${t('Steps')}, 0 – ${duration(spanMs)}`}</th>
+            <th class="proposals-took number">{t('Took')}</th>
+            <th class="proposals-outcome">{t('Outcome')}</th>
           </tr>
         </thead>
         <tbody {...handlers}>
@@ -227,7 +214,7 @@ function List({
       {places.pageBack !== undefined && (
         <p class="proposals-under">
           <a href={linkTo('proposals', { ...params, at: places.pageBack })}>
-            {t(`${count(more)} earlier`, `更早的 ${count(more)} 条`)}
+            {t('{more} earlier', { more: count(more) })}
           </a>
         </p>
       )}
@@ -264,7 +251,7 @@ function Line({
         ) : (
           <div>
             <Strip strip={row.strip} spanMs={spanMs} />
-            {row.isPartial && <span class="hint">{t('partial', '不全')}</span>}
+            {row.isPartial && <span class="hint">{t('partial')}</span>}
           </div>
         )}
       </td>
@@ -278,8 +265,8 @@ function Line({
 
 function Notices({ notices }: { readonly notices: readonly Notice[] }): VNode {
   return (
-    <Card title={t('Leaders, pauses, rejects and collisions', '领导者、停顿、拒绝与冲突')}>
-      {notices.length === 0 && <p class="muted">{t('None so far.', '暂时没有。')}</p>}
+    <Card title={t('Leaders, pauses, rejects and collisions')}>
+      {notices.length === 0 && <p class="muted">{t('None so far.')}</p>}
       <ol class="proposals-notices">
         {notices.map(({ key, atMs, health, told, quote, times }) => (
           <li key={key}>

@@ -22,12 +22,11 @@ function Change({
       {(isCut || deleted > 1) && '…'}
     </bdi>
   );
-  const many = deleted > 1 ? t(`${count(deleted)} keys, `, `${count(deleted)} 个键，`) : '';
+  const many = deleted > 1 ? t('{deleted} keys, ', { deleted: count(deleted) }) : '';
   return (
     <span class="proposals-write">
-      <span>{deleted > 0 ? t('delete', '删除') : t('put', '写入')}</span>{' '}
-      {link === undefined ? name : <a href={link}>{name}</a>}{' '}
-      <span class="muted">{many + t(`rev. ${revision}`, `修订号 ${revision}`)}</span>
+      <span>{deleted > 0 ? t('delete') : t('put')}</span> {link === undefined ? name : <a href={link}>{name}</a>}{' '}
+      <span class="muted">{many + t('rev. {revision}', { revision })}</span>
     </span>
   );
 }
@@ -38,7 +37,7 @@ export function FirstWrite({ writes: { list, hasMore } }: { readonly writes: Lis
   return (
     <span class="proposals-write">
       {write !== undefined && <Change write={write} />}{' '}
-      {rest.length > 0 && <span class="muted">{hasMore ? t('and more', '等') : `+${rest.length}`}</span>}
+      {rest.length > 0 && <span class="muted">{hasMore ? t('and more') : `+${rest.length}`}</span>}
     </span>
   );
 }
@@ -54,7 +53,7 @@ export function Writes({ writes: { store, list, hasMore } }: { readonly writes: 
           <Change write={write} link={linkOf(write)} />
         </li>
       ))}
-      {hasMore && <li class="muted">{t('and more', '还有更多')}</li>}
+      {hasMore && <li class="muted">{t('and more|below a list')}</li>}
     </ol>
   );
 }

@@ -8,7 +8,7 @@ import { Card } from '../parts/card.tsx';
 import { useFeed } from '../requests.ts';
 import { count } from '../units.ts';
 import { KeyName } from './key-name.tsx';
-import { Answer, counted } from './parts.tsx';
+import { Answer } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Stored } from './value.tsx';
 
@@ -27,31 +27,28 @@ export function Changes(): VNode {
       aria-pressed={isPaused}
       onClick={() => set({ paused: isPaused ? undefined : '1' }, { replace: true })}
     >
-      {t('Pause', '暂停')}
+      {t('Pause')}
     </button>
   );
-  const types = { created: t('created', '创建'), changed: t('changed', '修改'), deleted: t('deleted', '删除') };
+  const types = { created: t('created'), changed: t('changed'), deleted: t('deleted') };
   return (
-    <Card title={t('Live changes', '实时变更')} tools={pause}>
+    <Card title={t('Live changes')} tools={pause}>
       <Answer loaded={isPaused ? { ...loaded, value: held.current.value } : loaded}>
         {({ rows, since, seen, skipped }) => (
           <>
             <p class="hint">
-              {counted(seen, 'change', '次变更')}
-              {t(` since revision ${since}.`, `（自修订号 ${since} 起）。`)}
-              {seen > rows.length && t(` These are the latest ${rows.length}.`, `以下是最新的 ${rows.length} 次。`)}
+              {seen === 1 ? t('1 change') : t('{seen} changes', { seen: count(seen) })}
+              {t(' since revision {since}.', { since })}
+              {seen > rows.length && t(' These are the latest {count}.', { count: rows.length })}
               {skipped > 0 &&
-                t(
-                  ` Too many to follow: the console skipped ${counted(skipped, 'revision', '')}. Open a smaller folder.`,
-                  `变更太多：已跳过 ${count(skipped)} 个修订号。请打开更小的目录。`,
-                )}
+                t(' Too many to follow: the console skipped {skipped}. Open a smaller folder.', {
+                  skipped: skipped === 1 ? t('1 revision') : t('{skipped} revisions', { skipped: count(skipped) }),
+                  count: count(skipped),
+                })}
             </p>
             {rows.length === 0 ? (
               <p class="empty">
-                {t(
-                  'Writes to these keys appear here as they happen. Choose a key to see its value and its history.',
-                  '对这些键的写入会实时显示在这里。选择一个键可查看它的值和历史。',
-                )}
+                {t('Writes to these keys appear here as they happen. Choose a key to see its value and its history.')}
               </p>
             ) : (
               <ol class="store-changes">
@@ -59,7 +56,7 @@ export function Changes(): VNode {
                   <li key={`${revision} ${key}`}>
                     <a
                       class="hint"
-                      title={t('How it was chosen', '它是如何被选定的')}
+                      title={t('How it was chosen')}
                       href={linkTo('proposals', { store: params['store'], rev: String(revision) })}
                     >
                       {revision}

@@ -25,10 +25,10 @@ export function NewKey(): VNode {
   const close = (isSaved: boolean): void =>
     location.assign(isSaved ? linkIn(place.params, { key: edit.key }) : linkBeside(place, {}));
   return (
-    <Card title={t('New key', '新建键')}>
+    <Card title={t('New key')}>
       <div class="stack">
         <label class="store-label">
-          {t('Key', '键')}
+          {t('Key')}
           <input
             ref={field}
             class="mono"
@@ -44,7 +44,7 @@ export function NewKey(): VNode {
             checked={edit.form === 'hex'}
             onChange={(event) => setEdit({ ...edit, form: event.currentTarget.checked ? 'hex' : 'text' })}
           />
-          {t('Enter the value in hex', '以十六进制输入值')}
+          {t('Enter the value in hex')}
         </label>
         <Writer {...editing} edit={edit} onClose={close} />
       </div>
@@ -67,30 +67,23 @@ export function Editor({ present, ...editing }: Begun & { readonly present: Vers
   const isOwn = isChanged && revision > 0 && stored !== undefined && plain(stored) === plain(edit.sent);
   const what =
     present === undefined
-      ? t('Somebody else deleted this key while you were editing.', '在你编辑期间，有人删除了这个键。')
-      : t(
-          `Somebody else wrote revision ${revision} while you were editing.`,
-          `在你编辑期间，有人写入了修订号 ${revision}。`,
-        );
+      ? t('Somebody else deleted this key while you were editing.')
+      : t('Somebody else wrote revision {revision} while you were editing.', { revision });
   return (
     <>
       <Writer {...editing} edit={isOwn ? replacing : edit} />
       {isOwn && (
         <p class="store-note" role="status">
-          {t(`Revision ${revision} has the value that you saved.`, `修订号 ${revision} 就是你保存的值。`)}
+          {t('Revision {revision} has the value that you saved.', { revision })}
         </p>
       )}
       {isChanged && !isOwn && (
         <div class="stack store-conflict" role="alert">
           <State health="warn">{what}</State>
-          <Compared
-            before={edit.before}
-            after={stored}
-            names={[t('what you started from', '你开始编辑时的值'), t('their value', '对方的值')]}
-          />
+          <Compared before={edit.before} after={stored} names={[t('what you started from'), t('their value')]} />
           <div>
             <button type="button" onClick={() => setEdit(replacing)}>
-              {t('Let my draft replace it', '用我的草稿替换它')}
+              {t('Let my draft replace it')}
             </button>
           </div>
         </div>
@@ -109,10 +102,7 @@ function Compared({ before, after, names }: ComparedProps): VNode {
   if (before !== undefined && after !== undefined) return <Diff before={before} after={after} names={names} />;
   return (
     <p>
-      {t(
-        'The values cannot be compared here: one is too large, only one is text, or their lines end differently.',
-        '无法在此比较这两个值：其中一个太大，只有一个是文本，或者行尾不同。',
-      )}
+      {t('The values cannot be compared here: one is too large, only one is text, or their lines end differently.')}
     </p>
   );
 }
@@ -137,19 +127,19 @@ function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: 
   };
   const obstacle =
     key === ''
-      ? t('The key needs a name.', '键需要一个名字。')
+      ? t('The key needs a name.')
       : text.length > DRAFT_MAX
-        ? t('The value is too long for the console: use synodctl kv put.', '值太长：请使用 synodctl kv put。')
+        ? t('The value is too long for the console: use synodctl kv put.')
         : undefined;
   const labels = {
-    text: t('New value', '新值'),
-    crlf: t('New value; its lines are saved with CRLF', '新值（各行以 CRLF 结尾保存）'),
-    hex: t('New value, in hex', '新值（十六进制）'),
+    text: t('New value'),
+    crlf: t('New value; its lines are saved with CRLF'),
+    hex: t('New value, in hex'),
   };
   const condition =
     seen === 0
-      ? t('It is saved only if the key does not exist.', '仅当这个键不存在时才会保存。')
-      : t(`It is saved only if the key is still at revision ${seen}.`, `仅当这个键仍是修订号 ${seen} 时才会保存。`);
+      ? t('It is saved only if the key does not exist.')
+      : t('It is saved only if the key is still at revision {seen}.', { seen });
   return (
     <>
       <label class="store-label">
@@ -165,23 +155,23 @@ function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: 
       </label>
       <div class="row">
         <ActButton right="write" class="primary" onClick={() => setIsAsked(true)}>
-          {t('Review and save', '检查并保存')}
+          {t('Review and save')}
         </ActButton>
         <button type="button" onClick={discard}>
-          {t('Discard', '放弃')}
+          {t('Discard')}
         </button>
       </div>
       {isAsked && (
         <Confirm
-          title={t('Save this value?', '保存这个值？')}
-          label={t('Save', '保存')}
+          title={t('Save this value?')}
+          label={t('Save')}
           run={obstacle === undefined ? save : undefined}
           onClose={() => setIsAsked(false)}
         >
           <code class="store-name">
             <KeyName name={key} />
           </code>
-          <Compared before={before} after={text} names={[t('stored', '已保存的值'), t('your draft', '你的草稿')]} />
+          <Compared before={before} after={text} names={[t('stored'), t('your draft')]} />
           <p>{obstacle ?? condition}</p>
         </Confirm>
       )}

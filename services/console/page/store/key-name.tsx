@@ -44,7 +44,7 @@ export function useKeyField(key: string, onKey: (key: string) => void): KeyField
     <label>
       <input type="checkbox" checked={isBytes} onChange={(event) => change(text, event.currentTarget.checked)} />
       <span>
-        {t('Bytes, with escapes such as ', '字节模式，可用转义，如 ')}
+        {t('Bytes, with escapes such as ')}
         <code>{String.raw`\xff \\`}</code>
       </span>
     </label>

@@ -46,7 +46,7 @@ export function KeyCard(): VNode {
       {value !== undefined && edit === undefined && (
         <Tools facts={value} place={place} onDo={setDoing} onEdit={editing.setEdit} />
       )}
-      <a href={linkBeside(place, {})}>{t('Close', '关闭')}</a>
+      <a href={linkBeside(place, {})}>{t('Close')}</a>
     </>
   );
   return (
@@ -82,7 +82,7 @@ function Tools({ facts, place: { key, params }, onDo, onEdit }: ToolsProps): VNo
         right="write"
         onClick={() => onDo({ what: 'restore', present, earlier, at: revisionIn(params['rev']) })}
       >
-        {t('Restore this value', '恢复这个值')}
+        {t('Restore this value')}
       </ActButton>
     );
   if (present === undefined) return null;
@@ -90,14 +90,14 @@ function Tools({ facts, place: { key, params }, onDo, onEdit }: ToolsProps): VNo
   return (
     <>
       {draft === undefined ? (
-        <span class="hint">{t('Too large to edit here', '太大，无法在此编辑')}</span>
+        <span class="hint">{t('Too large to edit here')}</span>
       ) : (
         <ActButton right="write" onClick={() => onEdit({ ...draft, key, seen: revision, before: draft.text })}>
-          {t('Edit', '编辑')}
+          {t('Edit')}
         </ActButton>
       )}
       <ActButton right="write" onClick={() => onDo({ what: 'delete', present })}>
-        {t('Delete', '删除')}
+        {t('Delete')}
       </ActButton>
     </>
   );
@@ -111,17 +111,15 @@ function shownDeletion({ history, deletedAt, earlier }: KeyFacts, at: number): n
 }
 
 function ProposalLink({ store, revision }: { readonly store: string; readonly revision: number }): VNode {
-  return (
-    <a href={linkTo('proposals', { store, rev: String(revision) })}>{t('how it was chosen', '它是如何被选定的')}</a>
-  );
+  return <a href={linkTo('proposals', { store, rev: String(revision) })}>{t('how it was chosen')}</a>;
 }
 
 /** Why a revision has no value. */
 function missingText(why: 'absent' | 'compacted' | 'future', at: number): string {
   return {
-    absent: t(`The key did not exist at revision ${at}.`, `在修订号 ${at} 时这个键不存在。`),
-    compacted: t(`Revision ${at} is compacted: it cannot be read any more.`, `修订号 ${at} 已被压缩，无法再读取。`),
-    future: t(`The store has not reached revision ${at}.`, `存储尚未到达修订号 ${at}。`),
+    absent: t('The key did not exist at revision {at}.', { at }),
+    compacted: t('Revision {at} is compacted: it cannot be read any more.', { at }),
+    future: t('The store has not reached revision {at}.', { at }),
   }[why];
 }
 
@@ -131,34 +129,30 @@ function noteOf(facts: KeyFacts, at: number): string | undefined {
   const deletion = shownDeletion(facts, at);
   if (deletion === undefined && typeof earlier === 'string') return missingText(earlier, at);
   const deletedAt = deletion ?? facts.deletedAt;
-  if (deletedAt !== undefined)
-    return t(`This key was deleted at revision ${deletedAt}.`, `这个键已在修订号 ${deletedAt} 被删除。`);
-  if (present === undefined) return t('There is no such key.', '没有这个键。');
+  if (deletedAt !== undefined) return t('This key was deleted at revision {deletedAt}.', { deletedAt });
+  if (present === undefined) return t('There is no such key.');
   if (typeof earlier !== 'object' || earlier.revision === present.revision) return undefined;
-  return t(
-    `This is an earlier value. The current one has revision ${present.revision}.`,
-    `这是较早的值。当前值的修订号是 ${present.revision}。`,
-  );
+  return t('This is an earlier value. The current one has revision {revision}.', { revision: present.revision });
 }
 
 function Contents({ facts, place }: Shown): VNode {
   const { present, earlier = present } = facts;
   const at = revisionIn(place.params['rev']);
   const [note, deletion] = [noteOf(facts, at), shownDeletion(facts, at)];
-  const names = { kubernetes: 'Kubernetes', json: 'JSON', text: t('Text', '文本'), hex: t('Hex', '十六进制') };
+  const names = { kubernetes: 'Kubernetes', json: 'JSON', text: t('Text'), hex: t('Hex') };
   return (
     <>
       {note !== undefined && <p class="store-note">{note}</p>}
       {deletion !== undefined && (
         <p>
-          {t('The deletion: ', '这次删除：')}
+          {t('The deletion: ')}
           <ProposalLink store={place.store} revision={deletion} />
         </p>
       )}
       {typeof earlier === 'object' && (
         <>
           <About version={earlier} place={place} />
-          <div class="row" role="group" aria-label={t('Show the value as', '值的显示方式')}>
+          <div class="row" role="group" aria-label={t('Show the value as')}>
             {earlier.forms.map((form) => (
               <button
                 key={form}
@@ -174,7 +168,7 @@ function Contents({ facts, place }: Shown): VNode {
           {present?.revision !== earlier.revision && (
             <>
               <Comparison facts={facts} place={place} version={earlier} />
-              <p class="hint">{t(`The value of revision ${earlier.revision}:`, `修订号 ${earlier.revision} 的值：`)}</p>
+              <p class="hint">{t('The value of revision {revision}:', { revision: earlier.revision })}</p>
             </>
           )}
           <Value version={earlier} />
@@ -188,9 +182,9 @@ function Contents({ facts, place }: Shown): VNode {
 function Comparison({ facts, place, version }: Shown & { readonly version: Version }): VNode {
   const { present, against = present, history } = facts;
   const chosen = place.params['against'] ?? '';
-  const options = new Map([['', present === undefined ? t('nothing', '无') : t('the current value', '当前值')]]);
+  const options = new Map([['', present === undefined ? t('nothing') : t('the current value')]]);
   const offer = (at: string, revision: number | string): unknown =>
-    options.set(at, t(`revision ${revision}`, `修订号 ${revision}`));
+    options.set(at, t('revision {revision}', { revision }));
   // The chosen version may be on another page of the history.
   if (chosen !== '') offer(chosen, typeof against === 'object' ? against.revision : chosen);
   for (const row of history.rows)
@@ -198,7 +192,7 @@ function Comparison({ facts, place, version }: Shown & { readonly version: Versi
   return (
     <>
       <label>
-        {t('Compare with', '比较对象')}{' '}
+        {t('Compare with')}{' '}
         <select value={chosen} onChange={({ currentTarget }) => place.set({ against: currentTarget.value })}>
           {[...options].map(([value, words]) => (
             <option key={value} value={value}>
@@ -220,7 +214,7 @@ function Comparison({ facts, place, version }: Shown & { readonly version: Versi
 
 function Between({ from, to }: { readonly from: Version | undefined; readonly to: Version }): VNode {
   const name = (version: Version | undefined): string =>
-    version === undefined ? t('absent', '不存在') : t(`revision ${version.revision}`, `修订号 ${version.revision}`);
+    version === undefined ? t('absent') : t('revision {revision}', { revision: version.revision });
   const isCut = to.isCut || from?.isCut === true;
   return (
     <Diff
@@ -236,21 +230,21 @@ function Between({ from, to }: { readonly from: Version | undefined; readonly to
 function About({ version, place }: { readonly version: Version; readonly place: Place }): VNode {
   const { lease } = version;
   const facts = [
-    [t('Revision', '修订号'), version.revision],
-    [t('Created at revision', '创建时的修订号'), version.created],
-    [t('Version', '版本'), count(version.version)],
-    [t('Size', '大小'), size(version.bytes)],
+    [t('Revision'), version.revision],
+    [t('Created at revision'), version.created],
+    [t('Version'), count(version.version)],
+    [t('Size'), size(version.bytes)],
     [
-      t('Lease', '租约'),
+      t('Lease'),
       lease === undefined ? (
-        t('none', '无')
+        t('none')
       ) : (
         <a class="mono" href={linkIn(place.params, { tab: 'leases', lease })}>
           {lease}
         </a>
       ),
     ],
-    [t('Consensus', '共识'), <ProposalLink key="way" store={place.store} revision={version.revision} />],
+    [t('Consensus'), <ProposalLink key="way" store={place.store} revision={version.revision} />],
   ] as const;
   return (
     <dl class="store-about">
@@ -270,40 +264,35 @@ function Revisions({ facts, place: { params } }: Shown): VNode {
   const oldest = history.rows.at(-1)?.revision ?? 0;
   const isFirst = history.rows.at(-1)?.version === 1 && history.before !== 'more';
   const ends: Readonly<Record<History['before'], VNode | string>> = {
-    more: <a href={linkTo('store', { ...params, older: String(oldest - 1) })}>{t('Older', '更早')}</a>,
+    more: <a href={linkTo('store', { ...params, older: String(oldest - 1) })}>{t('Older')}</a>,
     nothing: '',
     compacted:
       isFirst || history.rows.length === 0
-        ? t('Earlier revisions are compacted.', '更早的修订号已被压缩。')
-        : t('Older values are compacted: the store no longer has them.', '更早的值已被压缩，存储不再保留。'),
+        ? t('Earlier revisions are compacted.')
+        : t('Older values are compacted: the store no longer has them.'),
     unsearched:
       params['thorough'] === undefined ? (
-        <a href={linkTo('store', { ...params, thorough: '1' })}>
-          {t('Search all revisions for earlier values', '在所有修订号中查找更早的值')}
-        </a>
+        <a href={linkTo('store', { ...params, thorough: '1' })}>{t('Search all revisions for earlier values')}</a>
       ) : (
-        t(
-          'The search has not come to an end. synodctl kv history has no time limit.',
-          '查找尚未完成。synodctl kv history 没有时间限制。',
-        )
+        t('The search has not come to an end. synodctl kv history has no time limit.')
       ),
   };
   return (
     <div class="store-history">
-      <ol class="row" aria-label={t('History', '历史')}>
+      <ol class="row" aria-label={t('History')}>
         {history.rows.map(({ revision, version, at, author }) => (
           <li key={revision}>
             <a
               href={linkTo('store', { ...params, against: undefined, rev: at === 0 ? undefined : String(at) })}
               aria-current={revision === shown ? 'true' : undefined}
             >
-              <b>{t(`rev. ${revision}`, `修订号 ${revision}`)}</b>{' '}
+              <b>{t('rev. {revision}', { revision })}</b>{' '}
               <span class="hint">
                 {at === 0
-                  ? t('current', '当前')
+                  ? t('current')
                   : version === 0
-                    ? t('deleted', '已删除')
-                    : t(`version ${version}`, `版本 ${version}`)}
+                    ? t('deleted|state of a key')
+                    : t('version {version}', { version })}
               </span>
               {author && (
                 <small class="store-author">
@@ -315,11 +304,9 @@ function Revisions({ facts, place: { params } }: Shown): VNode {
         ))}
       </ol>
       <p class="row hint">
-        {params['older'] !== undefined && (
-          <a href={linkTo('store', { ...params, older: undefined })}>{t('Newest', '最新')}</a>
-        )}
+        {params['older'] !== undefined && <a href={linkTo('store', { ...params, older: undefined })}>{t('Newest')}</a>}
         {isFirst && history.rows.every(({ version }) => version > 0) && (
-          <span>{t(`The key was created at revision ${oldest}.`, `这个键创建于修订号 ${oldest}。`)}</span>
+          <span>{t('The key was created at revision {oldest}.', { oldest })}</span>
         )}
         {ends[history.before]}
       </p>
@@ -336,8 +323,8 @@ function Delete({ place: { store, key }, present, onClose }: Asking & { readonly
   const seen = present.revision;
   return (
     <Confirm
-      title={t('Delete this key?', '删除这个键？')}
-      label={t('Delete', '删除')}
+      title={t('Delete this key?')}
+      label={t('Delete')}
       run={() => guarded(request('store.delete', { store, key, seen }))}
       onClose={onClose}
     >
@@ -346,8 +333,8 @@ function Delete({ place: { store, key }, present, onClose }: Asking & { readonly
       </code>
       <p>
         {t(
-          `It is deleted only if it is still at revision ${seen}. Its value can be restored until the store is compacted.`,
-          `仅当它仍是修订号 ${seen} 时才会删除。在存储被压缩之前，它的值可以恢复。`,
+          'It is deleted only if it is still at revision {seen}. Its value can be restored until the store is compacted.',
+          { seen },
         )}
       </p>
     </Confirm>
@@ -364,8 +351,8 @@ function Restore({ place, present, earlier, at, onClose }: Asking & Extract<Doin
   };
   return (
     <Confirm
-      title={t(`Restore the value of revision ${earlier.revision}?`, `恢复修订号 ${earlier.revision} 的值？`)}
-      label={t('Restore', '恢复')}
+      title={t('Restore the value of revision {revision}?', { revision: earlier.revision })}
+      label={t('Restore')}
       run={restore}
       onClose={onClose}
     >
@@ -374,10 +361,7 @@ function Restore({ place, present, earlier, at, onClose }: Asking & Extract<Doin
       </code>
       <Between from={present} to={earlier} />
       <p>
-        {t(
-          'It is written as a new revision, unless somebody else writes first. An earlier lease is not restored.',
-          '它将作为新的修订号写入，除非有人抢先写入。原来的租约不会恢复。',
-        )}
+        {t('It is written as a new revision, unless somebody else writes first. An earlier lease is not restored.')}
       </p>
     </Confirm>
   );

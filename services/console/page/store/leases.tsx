@@ -9,7 +9,7 @@ import { Card } from '../parts/card.tsx';
 import { request, useFeed } from '../requests.ts';
 import { andMore, count, duration, minutes } from '../units.ts';
 import { KeyName } from './key-name.tsx';
-import { Answer, Pager, counted } from './parts.tsx';
+import { Answer, Pager } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Stored } from './value.tsx';
 
@@ -23,31 +23,25 @@ export function Leases(): VNode {
   const named = params['lease'];
   const loaded = useFeed('store.leases', { store, from, lease: named });
   const [doomed, setDoomed] = useState<LeaseRow>();
-  const hint = t(
-    'A lease runs out unless its owner renews it, and takes its keys with it.',
-    '租约若不被持有者续期就会到期，它的键也随之删除。',
-  );
+  const hint = t('A lease runs out unless its owner renews it, and takes its keys with it.');
   return (
-    <Card title={t('Leases', '租约')} hint={hint}>
+    <Card title={t('Leases')} hint={hint}>
       <Answer loaded={loaded}>
         {({ rows, total, isLimited, next }) => (
           <>
             {named === undefined ? (
-              <Pager next={next}>{counted(total, 'lease', '个租约')}</Pager>
+              <Pager next={next}>{total === 1 ? t('1 lease') : t('{total} leases', { total: count(total) })}</Pager>
             ) : (
               <p>
-                <a href={linkIn(params, { tab: 'leases' })}>{t('← All leases', '← 所有租约')}</a>
+                <a href={linkIn(params, { tab: 'leases' })}>{t('← All leases')}</a>
               </p>
             )}
             {isLimited && <Limited />}
             {rows.length === 0 && (
               <p class="empty">
                 {named === undefined
-                  ? t(
-                      'No leases here. Try: synodctl kv lease grant 60',
-                      '这里没有租约。试试：synodctl kv lease grant 60',
-                    )
-                  : t('This lease has ended: it ran out, or was revoked.', '这个租约已结束：它已到期，或被撤销。')}
+                  ? t('No leases here. Try: synodctl kv lease grant 60')
+                  : t('This lease has ended: it ran out, or was revoked.')}
               </p>
             )}
             <ul class="store-leases">
@@ -56,18 +50,12 @@ export function Leases(): VNode {
                   <code>{lease.id}</code>
                   <div>
                     <b role="timer">{clockOf(lease.left)}</b>
-                    <span class="hint">
-                      {t(` left of ${clockOf(lease.granted)}`, ` / 共 ${clockOf(lease.granted)}`)}
-                    </span>
+                    <span class="hint">{t(' left of {granted}', { granted: clockOf(lease.granted) })}</span>
                     <progress class="store-bar" aria-hidden="true" value={lease.left} max={lease.granted} />
                   </div>
                   <LeaseKeys lease={lease} params={params} />
-                  <ActButton
-                    right="write"
-                    label={t(`Revoke ${lease.id}`, `撤销 ${lease.id}`)}
-                    onClick={() => setDoomed(lease)}
-                  >
-                    {t('Revoke', '撤销')}
+                  <ActButton right="write" label={t('Revoke {id}', { id: lease.id })} onClick={() => setDoomed(lease)}>
+                    {t('Revoke')}
                   </ActButton>
                 </li>
               ))}
@@ -77,15 +65,14 @@ export function Leases(): VNode {
       </Answer>
       {doomed !== undefined && (
         <Confirm
-          title={t(`Revoke lease ${doomed.id}?`, `撤销租约 ${doomed.id}？`)}
-          label={t('Revoke', '撤销')}
+          title={t('Revoke lease {id}?', { id: doomed.id })}
+          label={t('Revoke')}
           run={() => request('store.revoke', { store, lease: doomed.id })}
           onClose={() => setDoomed(undefined)}
         >
           <p>
             {t(
               'All its keys are deleted. A lock that it holds goes to the next in line at once, while its owner may still be working.',
-              '它的所有键都会被删除。它持有的锁会立即交给下一位，而原持有者可能仍在工作。',
             )}
           </p>
           <LeaseKeys lease={loaded.value?.rows.find(({ id }) => id === doomed.id) ?? doomed} params={params} />
@@ -96,22 +83,16 @@ export function Leases(): VNode {
 }
 
 function Limited(): VNode {
-  return (
-    <p class="hint">
-      {t('Only the leases of keys that your user may read are shown.', '只显示你的用户有权读取的键所属的租约。')}
-    </p>
-  );
+  return <p class="hint">{t('Only the leases of keys that your user may read are shown.')}</p>;
 }
 
 function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly params: Params }): VNode {
   const more = typeof lease.keyCount === 'number' ? lease.keyCount - lease.keys.length : 0;
   return (
     <div class="store-attached">
-      {lease.keyCount === 0 && <span class="muted">{t('no keys', '没有键')}</span>}
-      {lease.keyCount === 'too-many' && <span class="muted">{t('too many keys to list', '键太多，无法列出')}</span>}
-      {lease.keyCount === 'denied' && (
-        <span class="muted">{t('has keys that your user may not read', '含有你的用户无权读取的键')}</span>
-      )}
+      {lease.keyCount === 0 && <span class="muted">{t('no keys')}</span>}
+      {lease.keyCount === 'too-many' && <span class="muted">{t('too many keys to list')}</span>}
+      {lease.keyCount === 'denied' && <span class="muted">{t('has keys that your user may not read')}</span>}
       {lease.keys.map((key) => (
         <a key={key} class="mono store-name" href={linkIn(params, { key })}>
           <KeyName name={key} />
@@ -125,30 +106,21 @@ function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly param
 export function Lines(): VNode {
   const { store, from, params } = usePlace();
   const loaded = useFeed('store.lines', { store, from });
-  const hint = t(
-    'Everybody who wants a turn writes a key with a lease. The oldest key has the turn.',
-    '每个参与者都写入一个带租约的键。最早的键获得锁或领导权。',
-  );
+  const hint = t('Everybody who wants a turn writes a key with a lease. The oldest key has the turn.');
   return (
-    <Card title={t('Locks and elections', '锁与选举')} hint={hint}>
+    <Card title={t('Locks and elections')} hint={hint}>
       <Answer loaded={loaded}>
         {({ rows, examined, leases, isLimited, next }) => (
           <>
             <Pager next={next}>
-              {t(
-                `${rows.length} found by the keys of ${count(examined)} of ${count(leases)} leases`,
-                `已查 ${count(examined)} / ${count(leases)} 个租约的键，找到 ${rows.length} 个`,
-              )}
+              {t('{count} found by the keys of {examined} of {leases} leases', {
+                count: rows.length,
+                examined: count(examined),
+                leases: count(leases),
+              })}
             </Pager>
             {isLimited && <Limited />}
-            {rows.length === 0 && (
-              <p class="empty">
-                {t(
-                  'Nobody holds or waits here. Try: synodctl kv lock nightly',
-                  '这里无人持有或等待。试试：synodctl kv lock nightly',
-                )}
-              </p>
-            )}
+            {rows.length === 0 && <p class="empty">{t('Nobody holds or waits here. Try: synodctl kv lock nightly')}</p>}
             <div class="columns">
               {rows.map((line) => (
                 <Queue key={line.name} line={line} params={params} />
@@ -164,11 +136,11 @@ export function Lines(): VNode {
 function Queue({ line, params }: { readonly line: Line; readonly params: Params }): VNode {
   const { name, kind, places, length, waiting } = line;
   const kinds = {
-    lock: t('lock', '锁'),
-    election: t('election', '选举'),
-    crowded: t('too many keys to put in order', '键太多，无法排序'),
+    lock: t('lock'),
+    election: t('election'),
+    crowded: t('too many keys to put in order'),
   };
-  const first = kind === 'lock' ? t('holds', '持有') : t('leads', '领导');
+  const first = kind === 'lock' ? t('holds') : t('leads');
   return (
     <div class="store-line">
       <div class="row">
@@ -176,22 +148,22 @@ function Queue({ line, params }: { readonly line: Line; readonly params: Params 
           <KeyName name={name || '/'} />
         </h3>
         <span class="hint">
-          {kinds[kind]} · {t(`${count(waiting)} waiting`, `${count(waiting)} 个在等待`)}
+          {kinds[kind]} · {t('{waiting} waiting', { waiting: count(waiting) })}
         </span>
       </div>
       <ol>
         {places.map(({ key, preview, created, lease, hasTurn }) => (
           <li key={key}>
-            <span class={hasTurn ? 'store-tag store-turn' : 'store-tag'}>{hasTurn ? first : t('waits', '等待')}</span>
+            <span class={hasTurn ? 'store-tag store-turn' : 'store-tag'}>{hasTurn ? first : t('waits')}</span>
             <a class="mono store-name" href={linkIn(params, { key })}>
               {preview === '' ? <KeyName name={key.slice(name.length + 1) || key} /> : <Stored text={preview} />}
             </a>
             <span class="hint">
-              {t(`in line since rev. ${created}`, `自修订号 ${created} 起排队`)}
+              {t('in line since rev. {created}', { created })}
               {lease !== undefined && (
                 <>
                   {' · '}
-                  <a href={linkIn(params, { tab: 'leases', lease })}>{t('lease', '租约')}</a>
+                  <a href={linkIn(params, { tab: 'leases', lease })}>{t('lease')}</a>
                 </>
               )}
             </span>

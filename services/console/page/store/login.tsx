@@ -14,14 +14,14 @@ export function StoreLogin({ store }: { readonly store: string }): VNode {
   if (user !== undefined)
     return (
       <button type="button" class="quiet" onClick={() => holdStoreUser(undefined)}>
-        {t('Log out of the store: ', '退出存储登录：')}
+        {t('Log out of the store: ')}
         <bdi>{user.name}</bdi>
       </button>
     );
   return (
     <>
       <button type="button" class="quiet" onClick={() => setIsOpen(true)}>
-        {t('Log in to the store', '登录存储')}
+        {t('Log in to the store')}
       </button>
       {isOpen && <LoginDialog store={store} onClose={() => setIsOpen(false)} />}
     </>
@@ -42,29 +42,28 @@ function LoginDialog({ store, onClose }: { readonly store: string; readonly onCl
   };
   return (
     <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
-      <h2 id={id}>{t('Log in to the store', '登录存储')}</h2>
+      <h2 id={id}>{t('Log in to the store')}</h2>
       <form class="stack" onSubmit={submit}>
         <p class="hint">
           {t(
             'Use the name and password that you give to etcdctl. The login lasts until you close or reload this page.',
-            '请使用你在 etcdctl 中使用的用户名和密码。关闭或重新加载此页面后，登录即失效。',
           )}
         </p>
         <label class="store-label">
-          {t('User', '用户')}
+          {t('User')}
           <input ref={name} autocomplete="username" spellcheck={false} required />
         </label>
         <label class="store-label">
-          {t('Password', '密码')}
+          {t('Password')}
           <input ref={password} type="password" autocomplete="current-password" required />
         </label>
         {failure !== undefined && <Failed failure={failure} />}
         <footer class="row">
           <button type="button" onClick={() => dialog.current?.close()}>
-            {t('Cancel', '取消')}
+            {t('Cancel')}
           </button>
           <button type="submit" class="primary">
-            {t('Log in', '登录')}
+            {t('Log in')}
           </button>
         </footer>
       </form>

@@ -7,7 +7,6 @@ import { Quote } from '../parts/quote.tsx';
 import { State } from '../parts/state.tsx';
 import { RequestError, failureOf } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
-import { count } from '../units.ts';
 
 /** As `Await`, and says what a store's failure means. */
 export function Answer<T>({
@@ -22,15 +21,12 @@ export function Answer<T>({
     return <Await loaded={loaded}>{children}</Await>;
   const isUnreachable = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(failure.code);
   const refusals: Readonly<Record<string, string>> = {
-    UNAUTHENTICATED: t('The store wants a valid login.', '存储要求有效的登录。'),
+    UNAUTHENTICATED: t('The store wants a valid login.'),
     PERMISSION_DENIED: t(
       'Your store user may not read this. Log in as another user, or search for a prefix that yours may read.',
-      '你的存储用户无权读取此内容。请以其他用户登录，或搜索你有权读取的前缀。',
     ),
   };
-  const other = isUnreachable
-    ? t('The store does not answer.', '存储没有应答。')
-    : t('This cannot be shown.', '无法显示。');
+  const other = isUnreachable ? t('The store does not answer.') : t('This cannot be shown.');
   return (
     <p class="failed" role="alert">
       <State health="bad">{refusals[failure.code] ?? other}</State>
@@ -39,8 +35,8 @@ export function Answer<T>({
       </span>
       {isUnreachable && (
         <span>
-          {t('Trying again. ', '正在重试。')}
-          <a href={linkTo('overview')}>{t('See whether clients can read and write.', '查看客户端能否读写。')}</a>
+          {t('Trying again. ')}
+          <a href={linkTo('overview')}>{t('See whether clients can read and write.')}</a>
         </span>
       )}
     </p>
@@ -52,7 +48,7 @@ export function guarded(write: Promise<unknown>): Promise<unknown> {
   return write.catch((error: unknown) => {
     const failure = failureOf(error);
     if (failure.code !== 'ABORTED' || failure.outcome !== 'none') throw error;
-    const message = t(failure.message, '这个键已被他人创建、修改或删除，请重新查看。');
+    const message = t('{message}|write conflict', { message: failure.message });
     throw new RequestError({ ...failure, message, isOwn: true });
   });
 }
@@ -65,20 +61,13 @@ interface PagerProps {
   readonly children: ComponentChildren;
 }
 
-export function Pager({ next, label = t('Next page', '下一页'), children }: PagerProps): VNode {
+export function Pager({ next, label = t('Next page'), children }: PagerProps): VNode {
   const { params } = useAddress();
   return (
     <div class="store-pager">
       <span class="hint">{children}</span>
-      {params['from'] !== undefined && (
-        <a href={linkTo('store', { ...params, from: undefined })}>{t('First page', '第一页')}</a>
-      )}
+      {params['from'] !== undefined && <a href={linkTo('store', { ...params, from: undefined })}>{t('First page')}</a>}
       {next !== undefined && <a href={linkTo('store', { ...params, from: next })}>{label}</a>}
     </div>
   );
-}
-
-/** `1 key`, `2 keys`; in Chinese with the noun's measure word. */
-export function counted(n: number, en: string, zh: string): string {
-  return t(`${count(n)} ${en}${n === 1 ? '' : 's'}`, `${count(n)} ${zh}`);
 }

@@ -8,7 +8,7 @@ import { Card } from '../parts/card.tsx';
 import { useFeed } from '../requests.ts';
 import { count } from '../units.ts';
 import { KeyName, useKeyField } from './key-name.tsx';
-import { Answer, Pager, counted } from './parts.tsx';
+import { Answer, Pager } from './parts.tsx';
 import { linkBeside, linkIn, usePlace } from './place.ts';
 import type { Place } from './place.ts';
 
@@ -28,11 +28,11 @@ export function Tree(): VNode {
   const searched = useFeed('store.search', isSearch ? wish : null);
   const create = (
     <ActButton right="write" onClick={() => location.assign(linkBeside(place, { new: 'key' }))}>
-      {t('New key', '新建键')}
+      {t('New key')}
     </ActButton>
   );
   return (
-    <Card title={t('Keys', '键')} tools={create} class="store-tree">
+    <Card title={t('Keys')} tools={create} class="store-tree">
       <div class="stack">
         <Path place={place} />
         <Finder key={folder} place={place} />
@@ -50,8 +50,8 @@ function Path({ place: { folder, params } }: { readonly place: Place }): VNode {
   const all = folder.match(/[^/]*\/|[^/]+/g) ?? [];
   const names = all.length > PATH_LINKS ? [all.slice(0, -PATH_LINKS).join(''), ...all.slice(-PATH_LINKS)] : all;
   return (
-    <nav class="store-path" aria-label={t('Folder', '目录')}>
-      <a href={linkIn(params, {})}>{t('All keys', '所有键')}</a>
+    <nav class="store-path" aria-label={t('Folder')}>
+      <a href={linkIn(params, {})}>{t('All keys')}</a>
       {names.map((name, at) => (
         <a key={at} class="mono" href={linkIn(params, { in: names.slice(0, at + 1).join('') })}>
           <KeyName name={name} />
@@ -76,17 +76,17 @@ function Finder({ place: { folder, find, params, set } }: { readonly place: Plac
   return (
     <div class="store-finder" role="search">
       <select
-        aria-label={t('How to search', '搜索方式')}
+        aria-label={t('How to search')}
         value={params['match'] === 'part' ? 'part' : ''}
         onChange={(event) => set({ match: event.currentTarget.value, from: undefined })}
       >
-        <option value="">{t('Begins with', '开头是')}</option>
-        <option value="part">{t('Contains', '包含')}</option>
+        <option value="">{t('Begins with')}</option>
+        <option value="part">{t('Contains')}</option>
       </select>
       <input
         type="search"
-        aria-label={t('Search in this folder', '在此目录中搜索')}
-        placeholder={t('Search in this folder', '在此目录中搜索')}
+        aria-label={t('Search in this folder')}
+        placeholder={t('Search in this folder')}
         spellcheck={false}
         value={field.text}
         onInput={(event) => field.onText(event.currentTarget.value)}
@@ -100,13 +100,13 @@ function Listed({ page, place }: { readonly page: KeyPage; readonly place: Place
   const { folder, find, from } = place;
   const none =
     folder + find + from === '' && page.isLimited !== true
-      ? t('The store is empty. Try: synodctl kv put greeting hello', '存储是空的。试试：synodctl kv put greeting hello')
-      : t('No key has this prefix.', '没有键具有此前缀。');
+      ? t('The store is empty. Try: synodctl kv put greeting hello')
+      : t('No key has this prefix.');
   return (
     <>
       <Pager next={page.next}>
-        {counted(page.total, 'key', '个键')}
-        {from !== '' && t(' from this page on', '（从本页起）')}
+        {page.total === 1 ? t('1 key') : t('{total} keys', { total: count(page.total) })}
+        {from !== '' && t(' from this page on')}
       </Pager>
       <Limited page={page} />
       {page.rows.length === 0 ? <p class="empty">{none}</p> : <Rows rows={page.rows} place={place} />}
@@ -117,22 +117,31 @@ function Listed({ page, place }: { readonly page: KeyPage; readonly place: Place
 function Found({ search, place }: { readonly search: Search; readonly place: Place }): VNode {
   const { rows, examined, total, isRunning, next } = search;
   const keys = `${count(examined)} / ${count(total)}`;
-  const rest = place.from === '' ? '' : t(' that were left', '（剩余部分）');
+  const rest = place.from === '' ? '' : t(' that were left');
   const none =
     next === undefined
-      ? t('No key contains this. Upper and lower case differ.', '没有键包含此内容。区分大小写。')
-      : t('None so far.', '目前还没有找到。');
+      ? t('No key contains this. Upper and lower case differ.')
+      : t('None so far.|matches of a search');
   return (
     <>
-      <Pager next={isRunning ? undefined : next} label={t('Continue', '继续搜索')}>
-        {t(
-          `${rows.length} ${rows.length === 1 ? 'match' : 'matches'} in ${count(examined)} of ${count(total)} keys`,
-          `已查 ${keys} 个键，找到 ${rows.length} 个`,
-        )}
+      <Pager next={isRunning ? undefined : next} label={t('Continue')}>
+        {rows.length === 1
+          ? t('{count} match in {examined} of {total} keys', {
+              count: rows.length,
+              examined: count(examined),
+              total: count(total),
+              keys,
+            })
+          : t('{count} matches in {examined} of {total} keys', {
+              count: rows.length,
+              examined: count(examined),
+              total: count(total),
+              keys,
+            })}
         {rest}
         {isRunning && ' …'}
       </Pager>
-      <progress class="store-bar" aria-label={t('Keys searched', '已搜索的键')} value={examined} max={total || 1} />
+      <progress class="store-bar" aria-label={t('Keys searched')} value={examined} max={total || 1} />
       <Limited page={search} />
       {rows.length === 0 ? <p class="empty">{none}</p> : <Rows rows={rows} place={place} />}
     </>
@@ -141,12 +150,12 @@ function Found({ search, place }: { readonly search: Search; readonly place: Pla
 
 function Limited({ page }: { readonly page: KeyPage }): VNode | null {
   if (page.isLimited !== true) return null;
-  return <p class="hint">{t('Only keys that your user may read are shown.', '只显示你的用户有权读取的键。')}</p>;
+  return <p class="hint">{t('Only keys that your user may read are shown.')}</p>;
 }
 
 function Rows({ rows, place }: { readonly rows: readonly KeyRow[]; readonly place: Place }): VNode {
   return (
-    <ul class="store-rows" aria-label={t('Keys and folders', '键和目录')}>
+    <ul class="store-rows" aria-label={t('Keys and folders')}>
       {rows.map(({ key, name, revision }) => (
         <li key={key}>
           <a
@@ -161,7 +170,7 @@ function Rows({ rows, place }: { readonly rows: readonly KeyRow[]; readonly plac
             </span>
             {revision !== undefined && (
               <span class="hint">
-                {t('rev. ', '修订号 ')}
+                {t('rev. ')}
                 {revision}
               </span>
             )}

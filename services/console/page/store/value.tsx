@@ -29,18 +29,15 @@ export function Stored({ text }: { readonly text: string }): VNode {
 
 export function Value({ version }: { readonly version: Version }): VNode {
   const { fields, text, form, bytes, isCut } = version;
-  if (bytes === 0) return <p class="empty">{t('The value is empty.', '值为空。')}</p>;
+  if (bytes === 0) return <p class="empty">{t('The value is empty.')}</p>;
   return (
     <>
       {isCut && (
         <p class="store-note">
-          {t(
-            `Only a part of these ${size(bytes)} is shown. synodctl kv get prints all of it.`,
-            `共 ${size(bytes)}，这里只显示一部分。synodctl kv get 可输出全部内容。`,
-          )}
+          {t('Only a part of these {bytes} is shown. synodctl kv get prints all of it.', { bytes: size(bytes) })}
         </p>
       )}
-      <div class={`store-value store-${form}`} role="group" aria-label={t('Value', '值')} tabIndex={0}>
+      <div class={`store-value store-${form}`} role="group" aria-label={t('Value')} tabIndex={0}>
         {fields === undefined ? (
           <pre>
             <Stored text={text} />
@@ -49,14 +46,9 @@ export function Value({ version }: { readonly version: Version }): VNode {
           <Fields fields={fields} />
         )}
       </div>
-      {form === 'text' && isCrlf(text) && <p class="hint">{t('Its lines end with CRLF.', '各行以 CRLF 结尾。')}</p>}
+      {form === 'text' && isCrlf(text) && <p class="hint">{t('Its lines end with CRLF.')}</p>}
       {fields?.some(({ name }) => name.startsWith('#')) === true && (
-        <p class="hint">
-          {t(
-            'Protobuf stores no names: #2 is field 2 of this kind, for most kinds its spec.',
-            'Protobuf 不保存字段名：#2 是此类对象的第 2 个字段，通常是 spec。',
-          )}
-        </p>
+        <p class="hint">{t('Protobuf stores no names: #2 is field 2 of this kind, for most kinds its spec.')}</p>
       )}
     </>
   );
@@ -117,17 +109,12 @@ export function Diff({ before, after, names, isCut = false, differ = false }: Di
       <figcaption class="row">
         <span class="store-removed">− {names[0]}</span>
         <span class="store-added">+ {names[1]}</span>
-        {isCut && <span>{t('Only a part of the values is compared.', '只比较了值的一部分。')}</span>}
+        {isCut && <span>{t('Only a part of the values is compared.')}</span>}
       </figcaption>
-      <div class="store-value" role="group" aria-label={t('Difference', '差异')} tabIndex={0}>
+      <div class="store-value" role="group" aria-label={t('Difference')} tabIndex={0}>
         {lines.length === 0 && (
           <p class="muted">
-            {differ
-              ? t(
-                  'The values differ, but not in this form. Try another one.',
-                  '两个值不同，但在此显示方式下看不出来。请换一种方式。',
-                )
-              : t('No difference.', '没有差异。')}
+            {differ ? t('The values differ, but not in this form. Try another one.') : t('No difference.')}
           </p>
         )}
         {lines.slice(0, DIFF_LINES).map((line, at) => {
@@ -146,11 +133,11 @@ export function Diff({ before, after, names, isCut = false, differ = false }: Di
             );
           return (
             <p key={at} class="muted">
-              {line.startsWith('@') ? t(`⋯ line ${rest}`, `⋯ 第 ${rest} 行`) : <Stored text={`  ${rest}`} />}
+              {line.startsWith('@') ? t('⋯ line {rest}', { rest }) : <Stored text={`  ${rest}`} />}
             </p>
           );
         })}
-        {lines.length > DIFF_LINES && <p>{t(`${left} more lines are not shown.`, `另有 ${left} 行未显示。`)}</p>}
+        {lines.length > DIFF_LINES && <p>{t('{left} more lines are not shown.', { left })}</p>}
       </div>
     </figure>
   );

@@ -16,17 +16,17 @@ export function StoreView(): VNode {
   const { store, tab, key, params } = usePlace();
   useFocus(key);
   const tabs = [
-    ['keys', t('Keys', '键')],
-    ['leases', t('Leases', '租约')],
-    ['locks', t('Locks and elections', '锁与选举')],
+    ['keys', t('Keys')],
+    ['leases', t('Leases')],
+    ['locks', t('Locks and elections')],
   ] as const;
   return (
     <>
       <div class="store-head">
-        <h1>{t('Store', '存储')}</h1>
+        <h1>{t('Store')}</h1>
         <StoreChoice store={store} />
         <StoreLogin store={store} />
-        <nav class="store-tabs" aria-label={t('Parts of the store', '存储的各部分')}>
+        <nav class="store-tabs" aria-label={t('Parts of the store')}>
           {tabs.map(([name, title]) => (
             <a
               key={name}
@@ -64,11 +64,7 @@ function StoreChoice({ store }: { readonly store: string }): VNode | null {
     set({ ...cleared, tab: params['tab'], store: name === DEFAULT_STORE ? undefined : name });
   };
   return (
-    <select
-      aria-label={t('Which store', '选择存储')}
-      value={store}
-      onChange={(event) => choose(event.currentTarget.value)}
-    >
+    <select aria-label={t('Which store')} value={store} onChange={(event) => choose(event.currentTarget.value)}>
       {[...names].map((name) => (
         <option key={name}>{name}</option>
       ))}

@@ -16,6 +16,7 @@ import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { Certificate } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
+import { text } from '../language.ts';
 
 /** Gives the certificates at these addresses; none without TLS. It remembers only the addresses of the last call. */
 export function certificateReader(): (reach: Reach, addresses: readonly string[]) => Promise<Map<string, Certificate>> {
@@ -37,10 +38,13 @@ export function certificateReader(): (reach: Reach, addresses: readonly string[]
 }
 
 export function expiryOf(untilMs: number, nowMs: number): Told {
-  if (untilMs <= nowMs) return verdict('bad', 'expired', '已过期');
+  if (untilMs <= nowMs) return verdict('bad', text('expired'));
   const days = Math.floor((untilMs - nowMs) / DAY_MS);
-  if (days === 0) return verdict('warn', 'under a day', '剩余不到一天');
-  return verdict(days < SOON_DAYS ? 'warn' : 'good', `${days} ${days === 1 ? 'day' : 'days'}`, `剩余 ${days} 天`);
+  if (days === 0) return verdict('warn', text('under a day'));
+  return verdict(
+    days < SOON_DAYS ? 'warn' : 'good',
+    days === 1 ? text('{days} day', { days }) : text('{days} days', { days }),
+  );
 }
 
 function factsOf({ subjectaltname = '', subject, issuer, valid_to: until }: PeerCertificate): Certificate {

@@ -19,11 +19,12 @@ import {
 import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
-import type { Told } from '../../api/protocol.ts';
+import type { Text, Told } from '../../api/protocol.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
 import { shellText } from '../../../../shared/ops/text.ts';
-import { text } from '../../../../shared/ops/language.ts';
+import { listText, sentence, verbatim } from '../../../../shared/ops/language.ts';
+import { text } from '../language.ts';
 
 /** `synodctl` makes a change with one of these only with --force. */
 const FORCED: readonly Risk[] = ['stops', 'unlearned', 'unreached'];
@@ -71,12 +72,8 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
   const { present, successor } = plan;
   const risks = risksOf(plan);
   return {
-    changes: differencesOf(present, successor).map((each) =>
-      text(sentence(each.text), differenceInChinese(each, plan)),
-    ),
-    risks: risks.map((each) =>
-      verdict(GRAVE.includes(each.kind) ? 'bad' : 'warn', sentence(each.text), riskInChinese(each, plan)),
-    ),
+    changes: differencesOf(present, successor).map((each) => describeDifference(each, plan)),
+    risks: risks.map((each) => verdict(GRAVE.includes(each.kind) ? 'bad' : 'warn', describeRisk(each, plan))),
     before: sideOf(plan, present, nonVotingBefore(plan)),
     after: sideOf(plan, successor, nonVotingAfter(plan)),
     command: commandOf(wish) + (risks.some(({ kind }) => FORCED.includes(kind)) ? ' --force' : ''),
@@ -128,41 +125,36 @@ function sideOf(plan: Plan, configuration: Configuration, out: readonly number[]
 }
 
 function lossVerdict(losses: number): Told {
-  if (losses < 0) return verdict('bad', 'no quorum', '没有法定人数');
-  if (losses === 0) return verdict('warn', 'not every loss', '并非任意一个');
-  return verdict('good', `any ${losses} ${losses === 1 ? 'loss' : 'losses'}`, `任意 ${losses} 个`);
+  if (losses < 0) return verdict('bad', text('no quorum'));
+  if (losses === 0) return verdict('warn', text('not every loss'));
+  return verdict(
+    'good',
+    losses === 1 ? text('any {losses} loss', { losses }) : text('any {losses} losses', { losses }),
+  );
 }
 
-function sentence(words: string): string {
-  return `${words.charAt(0).toUpperCase()}${words.slice(1)}${words.endsWith('.') ? '' : '.'}`;
-}
-
-function differenceInChinese({ kind, acceptor: id = 0 }: Remark<Difference>, { present, successor }: Plan): string {
+function describeDifference(remark: Remark<Difference>, { present, successor }: Plan): Text {
+  const id = remark.acceptor ?? 0;
   const [old, next] = [present, successor].map(({ members }) => members.find(({ acceptor }) => acceptor === id));
-  const [was, disk, address] = [old?.disk ?? '', next?.disk ?? '', next?.address ?? ''];
-  return {
-    leaves: `接受者 ${id} 连同磁盘 ${was} 退出。`,
-    joins: `接受者 ${id} 在 ${address} 加入，磁盘为 ${disk}。`,
-    disk: `接受者 ${id} 在 ${address} 改用磁盘 ${disk}；磁盘 ${was} 永不再计入。`,
-    moves: `接受者 ${id} 从 ${old?.address ?? ''} 迁到 ${address}。`,
-    quorum: `法定人数系统由 ${present.quorum} 变为 ${successor.quorum}。`,
-  }[kind];
+  // The English sentence comes from the plan. The other values are for the translation.
+  return text(`{difference}|${remark.kind}`, {
+    difference: sentence(verbatim(remark.text)).en,
+    id,
+    oldDisk: old?.disk ?? '',
+    disk: next?.disk ?? '',
+    oldAddress: old?.address ?? '',
+    address: next?.address ?? '',
+    oldQuorum: present.quorum,
+    quorum: successor.quorum,
+  });
 }
 
-function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>, plan: Plan): string {
-  return {
-    unreached: `有提议者或学习者联系不到接受者 ${acceptor}。变更之后联系不到法定人数的角色将无法工作。请先开放网络。`,
-    unchecked: '部分提议者或学习者没有说明能否联系到新的接受者。',
-    stops: `此变更会使集群停止：接受者 ${cutOffThen(plan).join('、')} 现在无法投票，而变更之后其余接受者不构成法定人数。`,
-    full: `接受者 ${acceptor} 的磁盘已满：没有空间存放新的磁盘日志，在腾出空间之前不会投票。请先腾出空间。`,
-    noLearner: '被询问的接受者没有连着学习者。新的领导者需要学习者，所以变更之后，在有学习者运行之前日志不接收值。',
-    noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/run/backup.md#after-losing-a-majority。',
-    noQuorumThen: '变更之后能参与的接受者太少，所以变更会被拒绝。',
-    unlearned: '变更之后，应答的提议者和学习者共同听到的接受者不构成法定人数，所以什么都无法学到。',
-    fewLearners: `这些接受者需要 ${recommendedLearners(quorumOf(plan.successor))} 个学习者，才能在容忍更多失效的同时，在一个学习者停机时继续裁剪。请增加学习者。`,
-    fewCopies: '只有部分学习者正在运行并持有全部已裁剪的值。其余学习者追上之后，集群才能容忍更多失效。',
-    noReserve: '变更之后，再失去一个接受者就可能使集群停止。',
-    weaker: '变更之后，集群能容忍的失效更少。',
-    noGain: '集群的接受者增多，但能容忍的失效并不增多。',
-  }[kind];
+function describeRisk(remark: Remark<Risk>, plan: Plan): Text {
+  // The English sentence comes from the plan. The other values are for the translation.
+  return text(`{risk}|${remark.kind}`, {
+    risk: sentence(verbatim(remark.text)).en,
+    acceptor: remark.acceptor ?? 0,
+    cutOff: listText(cutOffThen(plan)),
+    learners: recommendedLearners(quorumOf(plan.successor)),
+  });
 }

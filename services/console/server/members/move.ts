@@ -4,7 +4,6 @@ import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { gather } from '../../../../shared/ops/gather.ts';
 import { laterOf } from '../../../../shared/ops/later.ts';
-import { text } from '../../../../shared/ops/language.ts';
 import type { Member } from '../../../../shared/ops/member.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { askToLead } from '../../../../shared/ops/reach.ts';
@@ -17,6 +16,7 @@ import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { stateOf } from './rows.ts';
 import { shellName } from '../../../../shared/ops/text.ts';
+import { text } from '../language.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
@@ -41,14 +41,8 @@ export function moveOf(look: Look, { log, to }: MoveWish): MovePreview {
   return {
     changes: [
       takeoverOf(from, to, mayLead.length === 0),
-      text(
-        'It asks the acceptors for promises at a higher ballot. Proposals wait meanwhile.',
-        '它以更高的编号请求接受者作出承诺。在此期间提案需要等待。',
-      ),
-      text(
-        'Chosen values, the acceptors and the losses that they survive stay as they are.',
-        '已选定的值、接受者及其能容忍的失效都保持不变。',
-      ),
+      text('It asks the acceptors for promises at a higher ballot. Proposals wait meanwhile.'),
+      text('Chosen values, the acceptors and the losses that they survive stay as they are.'),
     ],
     risks: [...learnerRisks(diagnosis, to), ...risksOf(target, mayLead, look)],
     command: `synodctl leader move ${log.startsWith('-') ? '-- ' : ''}${shellName(log)} ${to}`,
@@ -63,8 +57,10 @@ function learnerRisks({ members, voters }: Diagnosis, to: number): Told[] {
   return [
     verdict(
       'bad',
-      `Proposer ${to} reaches no learner. A new leader needs one, so afterwards the log takes no values until one is back.`,
-      `提议者 ${to} 联系不到学习者。新的领导者需要学习者，所以迁移之后，在学习者恢复之前该日志不接收值。`,
+      text(
+        'Proposer {to} reaches no learner. A new leader needs one, so afterwards the log takes no values until one is back.',
+        { to },
+      ),
     ),
   ];
 }
@@ -85,40 +81,20 @@ async function patient({ reach, patienceMs }: Setting): Promise<Reach> {
 }
 
 function takeoverOf(from: number, to: number, isKnown: boolean): Text {
-  if (from !== 0)
-    return text(
-      `Proposer ${to} takes the log over from proposer ${from}.`,
-      `提议者 ${to} 从提议者 ${from} 接管该日志。`,
-    );
-  const now = isKnown
-    ? text('The log has no leader.', '该日志没有领导者。')
-    : text('No proposer that answers leads the log.', '有应答的提议者都没有领导该日志。');
-  return text(`${now.en} Proposer ${to} becomes its leader.`, `${now.zh}提议者 ${to} 将成为它的领导者。`);
+  if (from !== 0) return text('Proposer {to} takes the log over from proposer {from}.', { to, from });
+  const now = isKnown ? text('The log has no leader.') : text('No proposer that answers leads the log.');
+  return text('{now} Proposer {to} becomes its leader.', { now, to });
 }
 
 function risksOf(target: Member, mayLead: readonly number[], look: Look): Told[] {
   const { health, text: state } = stateOf(target, look);
   const standing = standingOf(look);
   return [
-    ...mayLead.map((id) =>
-      verdict(
-        'warn',
-        `Proposer ${id} does not answer, and may be the leader.`,
-        `提议者 ${id} 没有应答，它可能是领导者。`,
-      ),
-    ),
+    ...mayLead.map((id) => verdict('warn', text('Proposer {id} does not answer, and may be the leader.', { id }))),
     health !== 'good' &&
-      verdict(
-        health,
-        `The state of proposer ${target.id} is “${state.en}”, so the move may fail.`,
-        `提议者 ${target.id} 的状态是“${state.zh}”，迁移可能失败。`,
-      ),
+      verdict(health, text('The state of proposer {id} is “{state}”, so the move may fail.', { id: target.id, state })),
     standing !== undefined &&
       !hasQuorum(standing, 'phase1') &&
-      verdict(
-        'bad',
-        'Too few acceptors take part to elect a leader. The log may be left without one.',
-        '能参与的接受者太少，无法选出领导者。该日志可能因此没有领导者。',
-      ),
+      verdict('bad', text('Too few acceptors take part to elect a leader. The log may be left without one.')),
   ].filter((risk) => risk !== false);
 }

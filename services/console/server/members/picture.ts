@@ -3,17 +3,18 @@ import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { idsOf } from '../../../../shared/membership/configuration.ts';
-import { changeWords } from '../../../../shared/membership/differences.ts';
+import type { Configuration } from '../../../../shared/membership/configuration.ts';
+import { summarizeChange } from '../../../../shared/membership/differences.ts';
 import { legalSystems } from '../../../../shared/ops/configuration/operator.ts';
 import { isUnderWay, progressOf } from '../../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
 import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
 import { without } from '../../../../shared/ops/diagnosis/voters.ts';
 import { describeDownZone, describeZone, describeZones } from '../../../../shared/ops/diagnosis/zones.ts';
-import { nameOf } from '../../../../shared/ops/language.ts';
+import { joinTexts, nameOf, verbatim } from '../../../../shared/ops/language.ts';
 import { whoOf } from '../../../../shared/ops/member.ts';
 import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members } from '../../api/members.ts';
-import type { Told } from '../../api/protocol.ts';
+import type { Text, Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
 import { LOGS_MAX } from '../overview/asker.ts';
 import { byKindAndName, countStores, firstOf, forPage, toldOf } from '../overview/draw.ts';
@@ -21,6 +22,7 @@ import type { Look } from '../overview/live.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
 import { detailOf, rowOf } from './rows.ts';
+import { text } from '../language.ts';
 
 export interface Facts {
   /** Undefined: no acceptor has reported its configurations. */
@@ -54,7 +56,7 @@ export function pictureOf(survey: Survey): Members {
     systems: standing === undefined ? [] : legalSystems(standing.ids).map(({ setting }) => setting),
     history: history.toReversed().map((each) => {
       const { number, quorum, by, atMs } = each;
-      return { number, acceptors: idsOf(each), quorum, change: changeWords(history, each), by, atMs };
+      return { number, acceptors: idsOf(each), quorum, change: describeChange(history, each), by, atMs };
     }),
     progress,
     members: rows,
@@ -85,36 +87,33 @@ export function standingOf({ diagnosis, overview }: Look): Standing | undefined 
   return { system, ids, out: without(ids, [...voting, ...full]), full, copies: diagnosis.holding?.copies };
 }
 
-const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };
+const KEEP_NO_DISK = text('No disk that has left is needed any more.');
 const KEEP_DISKS = verdict(
   'unknown',
-  'The acceptors that answer have finished this change. Delete no old disk until the others answer, too.',
-  '有应答的接受者都已完成此变更。其余接受者应答之前，不要删除任何旧磁盘。',
+  text('The acceptors that answer have finished this change. Delete no old disk until the others answer, too.'),
 );
-const NEEDS_LEARNER = {
-  en: 'A role that starts may now find the acceptors only through a learner. Check that one is ready before you stop the last of those in --acceptors.',
-  zh: '角色启动时可能只能通过学习者找到接受者。停止 --acceptors 中的最后一个接受者之前，请确认有学习者已就绪。',
-};
+const NEEDS_LEARNER = text(
+  'A role that starts may now find the acceptors only through a learner. Check that one is ready before you stop the last of those in --acceptors.',
+);
 
 function changeOf(view: View): ChangeProgress {
   const { stage, members } = progressOf(view);
   if (stage !== 'done' && !isUnderWay(view)) return { stage: 'unknown', verdict: KEEP_DISKS, members: [] };
   const { number } = view.present;
   const complete = members.filter(({ state }) => state === 'complete').length;
-  const [en, zh] = [
-    `${complete} of ${members.length} acceptors are complete`,
-    `${members.length} 个接受者中 ${complete} 个已完成`,
-  ];
+  const progress = text('{complete} of {count} acceptors are complete', { complete, count: members.length });
   const disks = mayLackFirst(view) ? NEEDS_LEARNER : KEEP_NO_DISK;
   return {
     stage,
     verdict:
       stage === 'done'
-        ? verdict('good', `The change is done: ${en}. ${disks.en}`, `变更已完成：${zh}。${disks.zh}`)
+        ? verdict('good', text('The change is done: {progress}. {disks}', { progress, disks }))
         : verdict(
             'warn',
-            `The change to configuration ${number} is under way: ${en}. Delete no disk yet.`,
-            `正在变更到配置 ${number}：${zh}。先不要删除任何磁盘。`,
+            text('The change to configuration {number} is under way: {progress}. Delete no disk yet.', {
+              number,
+              progress,
+            }),
           ),
     members: members
       .filter(({ state }) => state !== 'complete')
@@ -129,10 +128,10 @@ function changeOf(view: View): ChangeProgress {
 }
 
 function copyingOf({ state, copied, logs }: MemberProgress): Told {
-  if (state === 'silent') return verdict('bad', 'does not answer on its disk', '未以它的磁盘应答');
-  if (state === 'waiting') return verdict('warn', 'does not take part yet', '尚未参与');
-  if (logs === 0) return verdict('warn', 'is asking which logs to copy', '正在列出日志');
-  return verdict('warn', `has copied ${copied} of ${logs} logs`, `已复制 ${logs} 个日志中的 ${copied} 个`);
+  if (state === 'silent') return verdict('bad', text('does not answer on its disk'));
+  if (state === 'waiting') return verdict('warn', text('does not take part yet'));
+  if (logs === 0) return verdict('warn', text('is asking which logs to copy'));
+  return verdict('warn', text('has copied {copied} of {logs} logs', { copied, logs }));
 }
 
 function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Told[] {
@@ -140,20 +139,24 @@ function remarksOf(rows: readonly MemberRow[], { diagnosis, view }: Survey): Tol
     .filter(({ reason }) => reason.code === 'versions-differ' || reason.code === 'journal-filling')
     .map((finding): Told => ({ health: 'warn', text: toldOf(finding) }));
   const expiring = nameOf(...rows.filter(({ certificate }) => (certificate?.verdict.health ?? 'good') !== 'good'));
-  const proposed = view?.proposed && changeWords(view.history, view.proposed);
+  const proposed = view?.proposed && describeChange(view.history, view.proposed);
   return [
     proposed !== undefined &&
-      verdict(
-        'warn',
-        `A further change has votes, and is not known to be agreed: ${proposed.en}.`,
-        `另一项变更已有投票，尚不确定是否已达成一致：${proposed.zh}。`,
-      ),
+      verdict('warn', text('A further change has votes, and is not known to be agreed: {proposed}.', { proposed })),
     ...noticed,
     ...diagnosis.downZones.map((zone): Told => ({ health: 'warn', text: describeDownZone(zone) })),
     ...describeZones(diagnosis.zones.filter(({ risk }) => risk === '')).map((text): Told => ({ health: 'good', text })),
     ...diagnosis.zones.flatMap((zone): Told[] =>
       zone.risk === '' ? [] : [{ health: 'warn', text: describeZone(zone) }],
     ),
-    expiring.en !== '' && verdict('warn', `Renew the certificates of ${expiring.en}.`, `请更新${expiring.zh} 的证书。`),
+    expiring.en !== '' && verdict('warn', text('Renew the certificates of {expiring}.', { expiring })),
   ].filter((remark) => remark !== false);
+}
+
+/** Translates the summary of a configuration change, such as `replace 3, add 4`. */
+function describeChange(history: readonly Configuration[], next: Configuration): Text {
+  const items = summarizeChange(history, next).map(({ phrase, acceptor }) =>
+    joinTexts([text(phrase), verbatim(acceptor === undefined ? '' : ` ${acceptor}`)]),
+  );
+  return joinTexts(items, text(', |between steps of a change'));
 }

@@ -1,9 +1,10 @@
 /** Quorums and losses, given who is out. A cluster has at most 7 acceptors, so there are at most 128 sets to look at. */
 import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
 import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
-import { text } from '../../../../shared/ops/language.ts';
+import { listText } from '../../../../shared/ops/language.ts';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
 import type { Health, Text, Told } from '../../api/protocol.ts';
+import { text } from '../language.ts';
 
 /** The acceptors of the configuration at one moment. */
 export interface Standing {
@@ -20,8 +21,8 @@ export interface Standing {
 /** Sets that one list shows. */
 const SHOWN_MAX = 12;
 
-export function verdict(health: Health, en: string, zh?: string): Told {
-  return { health, text: text(en, zh) };
+export function verdict(health: Health, words: Text): Told {
+  return { health, text: words };
 }
 
 /** `lost`: further acceptors that are taken as out. */
@@ -83,33 +84,27 @@ function healthOf(standing: Standing): Health {
 
 function verdictOf(standing: Standing): Told {
   const health = healthOf(standing);
-  if (health === 'bad')
-    return verdict('bad', 'No quorum: no write can be committed.', '没有法定人数：无法提交任何写入。');
-  if (health === 'warn')
-    return verdict(
-      'warn',
-      'Logs with a leader go on, but no leader can be elected.',
-      '有领导者的日志照常工作，但无法选出新的领导者。',
-    );
+  if (health === 'bad') return verdict('bad', text('No quorum: no write can be committed.'));
+  if (health === 'warn') return verdict('warn', text('Logs with a leader go on, but no leader can be elected.'));
   const rows = lossesNow(standing);
   const safe = rows.findIndex((row) => row.verdict.health !== 'good');
   if (safe > 0)
     return verdict(
       'good',
-      `The acceptors have a quorum, and survive the loss of any ${safe === 1 ? 'one' : safe} of them.`,
-      `接受者已达到法定人数，并能容忍再失去任意 ${safe} 个。`,
+      safe === 1
+        ? text('The acceptors have a quorum, and survive the loss of any one of them.', { safe })
+        : text('The acceptors have a quorum, and survive the loss of any {safe} of them.', { safe }),
     );
   const needed = rows[0]?.ways.filter((way) => way.health !== 'good').flatMap(({ ids }) => ids) ?? [];
   if (needed.length === 0)
-    return verdict(
-      'warn',
-      'The acceptors have a quorum, but trimmed values are not on a second learner.',
-      '接受者已达到法定人数，但没有第二个学习者持有已裁剪的值。',
-    );
+    return verdict('warn', text('The acceptors have a quorum, but trimmed values are not on a second learner.'));
+  const anyOf = new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(needed.map(String));
+  const ids = listText(needed);
   return verdict(
     'warn',
-    `The acceptors have a quorum, but cannot spare acceptor ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(needed.map(String))}.`,
-    `接受者已达到法定人数，但不能再失去接受者 ${needed.join('、')}${needed.length > 1 ? ' 中的任何一个' : ''}。`,
+    needed.length === 1
+      ? text('The acceptors have a quorum, but cannot spare acceptor {ids}.', { ids })
+      : text('The acceptors have a quorum, but cannot spare acceptor {anyOf}.', { anyOf, ids }),
   );
 }
 
@@ -120,20 +115,19 @@ function waysVerdict(healths: readonly Health[], mayLoseData: boolean): Told {
     healths.filter((each) => each === 'warn').length,
   ];
   if (good === healths.length && mayLoseData)
-    return verdict(
-      'warn',
-      'survived only if a learner with all data is left',
-      '只有还剩一个持有全部数据的学习者时才能容忍',
-    );
-  if (good === healths.length) return verdict('good', 'always survived', '总能容忍');
-  if (good + warn === 0) return verdict('bad', 'always stops the cluster', '总会使集群停止');
-  if (good === 0) return verdict('warn', 'at best, current leaders go on', '至多现任领导者能继续');
-  const [en, zh] =
-    warn === 0 ? ['', ''] : [`; in ${warn}, only current leaders go on`, `；${warn} 种只有现任领导者能继续`];
+    return verdict('warn', text('survived only if a learner with all data is left'));
+  if (good === healths.length) return verdict('good', text('always survived'));
+  if (good + warn === 0) return verdict('bad', text('always stops the cluster'));
+  if (good === 0) return verdict('warn', text('at best, current leaders go on'));
   return verdict(
     'warn',
-    `survived in ${good} of ${healths.length} cases${en}`,
-    `${healths.length} 种情况中 ${good} 种能容忍${zh}`,
+    warn === 0
+      ? text('survived in {good} of {count} cases', { good, count: healths.length })
+      : text('survived in {good} of {count} cases; in {warn}, only current leaders go on', {
+          good,
+          count: healths.length,
+          warn,
+        }),
   );
 }
 
@@ -153,11 +147,12 @@ function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
     rule: ruleOf(system, phase),
     verdict:
       whole === 0
-        ? verdict(lacking, 'not possible', '不可行')
+        ? verdict(lacking, text('not possible'))
         : verdict(
             'good',
-            `${whole} of ${all.length} ${all.length === 1 ? 'quorum' : 'quorums'} available`,
-            `${all.length} 组中 ${whole} 组可用`,
+            all.length === 1
+              ? text('{whole} of {count} quorum available', { whole, count: all.length })
+              : text('{whole} of {count} quorums available', { whole, count: all.length }),
           ),
     quorums,
     more: all.length - quorums.length,
@@ -167,19 +162,17 @@ function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
 function ruleOf(system: QuorumSystem, phase: QuorumPhase): Text {
   const { setting, size } = system;
   const [first] = system.minimal(phase);
-  if (first === undefined) return text('this system has no fast quorums', '此系统没有快速法定人数');
-  if (setting.startsWith('sets:')) return text('one of these sets', '这些集合之一');
+  if (first === undefined) return text('this system has no fast quorums');
+  if (setting.startsWith('sets:')) return text('one of these sets');
   if (setting.startsWith('weighted:')) {
     const least = setting.split(':')[2]?.split(',')[['phase1', 'phase2', 'fast'].indexOf(phase)] ?? '';
     const most = [...weightsOf(system).values()].reduce((sum, weight) => sum + weight, 0);
-    return text(`a weight of ${least} of ${most}`, `总权重 ${most} 中的 ${least}`);
+    return text('a weight of {least} of {most}', { least, most });
   }
-  if (setting.startsWith('grid:') && phase === 'phase1') return text('one of each column', '每列一个');
-  if (setting.startsWith('grid:') && phase === 'phase2') return text('a whole column', '完整的一列');
+  if (setting.startsWith('grid:') && phase === 'phase1') return text('one of each column');
+  if (setting.startsWith('grid:') && phase === 'phase2') return text('a whole column');
   const count = bitCount(first);
-  return count === size
-    ? text(`all ${size}`, `全部 ${size} 个`)
-    : text(`any ${count} of ${size}`, `${size} 个中的任意 ${count} 个`);
+  return count === size ? text('all {size}', { size }) : text('any {count} of {size}', { count, size });
 }
 
 /** By id; empty unless the system is weighted. */

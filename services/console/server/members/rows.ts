@@ -12,6 +12,7 @@ import type { Told } from '../../api/protocol.ts';
 import { lagOf } from '../overview/draw.ts';
 import type { Look } from '../overview/live.ts';
 import { verdict } from './quorums.ts';
+import { text } from '../language.ts';
 
 const NOTES_MAX = 8;
 /** Of links, and of queues. */
@@ -60,13 +61,13 @@ export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, '
 /** The overview has one state for each id, and none for standbys. */
 export function stateOf({ place: { role }, id, said, standby }: Member, { members, overview }: Look): Told {
   const isDown = typeof said === 'string';
-  if (standby !== undefined && isDown) return verdict('unknown', 'not a member', '不是成员');
-  if (standby === 'lost') return verdict('bad', 'lost its disk', '磁盘已丢失');
-  if (standby === 'unlisted') return verdict('unknown', 'spare', '备用');
+  if (standby !== undefined && isDown) return verdict('unknown', text('not a member'));
+  if (standby === 'lost') return verdict('bad', text('lost its disk'));
+  if (standby === 'unlisted') return verdict('unknown', text('spare'));
   if (isDown && members.some((other) => other.place.role === role && other.id === id && other.standby === 'lost'))
-    return verdict('bad', 'does not answer', '没有应答');
+    return verdict('bad', text('does not answer'));
   const state = overview.members.find((each) => each.role === role && each.id === id);
-  return state === undefined ? verdict('unknown', 'not known', '未知') : { health: state.health, text: state.word };
+  return state === undefined ? verdict('unknown', text('not known')) : { health: state.health, text: state.word };
 }
 
 function factsOf(said: Said, who: Who, diagnosis: Diagnosis): Partial<MemberRow> {

@@ -8,7 +8,17 @@ import type { Hearing as Heard } from '../../../../shared/ops/diagnosis/links.ts
 import type { LogState } from '../../../../shared/ops/diagnosis/logs.ts';
 import { render, votesText } from '../../../../shared/ops/diagnosis/render.ts';
 import type { Words } from '../../../../shared/ops/diagnosis/render.ts';
-import { inBoth, nameOf, quoted, ROLE_ORDER, sentence, text } from '../../../../shared/ops/language.ts';
+import {
+  capitalize,
+  inBoth,
+  joinTexts,
+  nameOf,
+  paragraph,
+  quoted,
+  ROLE_ORDER,
+  sentence,
+  verbatim,
+} from '../../../../shared/ops/language.ts';
 import { isSame, ofRole } from '../../../../shared/ops/member.ts';
 import { keyOf } from '../../api/overview.ts';
 import type {
@@ -24,10 +34,11 @@ import type {
   Who,
 } from '../../api/overview.ts';
 import type { Health, Text } from '../../api/protocol.ts';
+import { text } from '../language.ts';
 
 export const SHOWN = { troubles: 6, logs: 12, waits: 8, spans: 5, stores: 20 } as const;
-export const NOTHING = text('');
-export const NO_ANSWER = text('no answer yet', '尚未应答');
+export const NOTHING = verbatim('');
+export const NO_ANSWER = text('no answer yet');
 
 export function firstOf<T>(all: readonly T[], max: number, total = all.length): Some<T> {
   return { shown: all.slice(0, max), total };
@@ -48,17 +59,11 @@ export function wordsOf(finding: Finding<Reason>, part: keyof Words): Text {
 
 /** The title as a sentence, and the advice. */
 export function toldOf(finding: Finding<Reason>): Text {
-  return joined(titleAsSentence(finding), wordsOf(finding, 'advice'));
+  return paragraph(titleAsSentence(finding), wordsOf(finding, 'advice'));
 }
 
 function titleAsSentence(finding: Finding<Reason>): Text {
-  const { en, zh } = wordsOf(finding, 'title');
-  return sentence(en, zh);
-}
-
-function joined(...sentences: readonly Text[]): Text {
-  const given = sentences.filter(({ en }) => en !== '');
-  return inBoth((language) => given.map((each) => each[language]).join(language === 'en' ? ' ' : ''));
+  return sentence(wordsOf(finding, 'title'));
 }
 
 /** The same for as long as a finding lasts. */
@@ -117,7 +122,7 @@ export function bannerOf(
 ): Verdict {
   const { code } = verdict.reason;
   if (code === 'pending') {
-    const title = text('Checking whether clients can read and write', '正在检查客户端能否读写');
+    const title = text('Checking whether clients can read and write');
     return { health: 'unknown', canDecide, title, why: toldOf(verdict) };
   }
   // No member is to blame for these, so they are not among the troubles.
@@ -127,17 +132,14 @@ export function bannerOf(
   const isOk = code === 'ok';
   const only = troubles.length === 1 ? troubles[0] : undefined;
   const rest = isOk ? summarize(troubles) : wordsOf(verdict, 'label');
-  const link = isOk ? text(', but ', '，但') : text(': ', '：');
-  const { en, zh } = inBoth(
-    (language) => ACCESS_WORDS[access][language] + (rest === undefined ? '' : link[language] + rest[language]),
-  );
+  const link = isOk ? text(', but ') : text(': ');
   const faults = isOk ? [] : findings.filter(({ reason }) => reason.code === 'faults-injected');
   const isWell = rest === undefined && caveats.length === 0;
   return {
     health: canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad',
     canDecide,
-    title: text(en.charAt(0).toUpperCase() + en.slice(1), zh),
-    why: joined(
+    title: capitalize(rest === undefined ? ACCESS_WORDS[access] : joinTexts([ACCESS_WORDS[access], rest], link)),
+    why: paragraph(
       isOk ? quorum.words : toldOf(verdict),
       ...caveats.map(toldOf),
       ...faults.map(titleAsSentence),
@@ -149,7 +151,7 @@ export function bannerOf(
 
 function summarize(troubles: readonly Trouble[]): Text | undefined {
   const { length } = troubles;
-  return length > 1 ? text(`there are ${length} problems`, `有 ${length} 个问题`) : troubles[0]?.title;
+  return length > 1 ? text('there are {length} problems', { length }) : troubles[0]?.title;
 }
 
 /** The members with the first kind of trouble that names any: the other kinds are often its effects. */
@@ -157,7 +159,7 @@ function lookAt(troubles: readonly Trouble[]): Text {
   const firstKind = troubles.find(({ member }) => member !== undefined)?.kind;
   const first = troubles.flatMap(({ kind, member }) => (kind === firstKind ? (member ?? []) : []));
   const names = nameOf(...new Map(first.map((member) => [keyOf(member), member])).values());
-  return first.length === 0 ? NOTHING : sentence(`look at ${names.en}`, `请查看${names.zh}`);
+  return first.length === 0 ? NOTHING : sentence(text('look at {names}', { names }));
 }
 
 export function quorumOf({ voters, members, verdict }: Diagnosis): Quorum {
@@ -165,33 +167,30 @@ export function quorumOf({ voters, members, verdict }: Diagnosis): Quorum {
   if (ofRole('acceptor', members).some(({ isPending }) => isPending))
     return { health: 'unknown', ...votes, words: toldOf(verdict) };
   if (voters.quorum === undefined) {
-    const words = text('The members do not agree on a quorum system.', '成员没有给出一致的法定人数。');
+    const words = text('The members do not agree on a quorum system.');
     return { health: 'unknown', ...votes, words };
   }
   const isQuorum = voters.canChoose(voters.voting);
-  const { en, zh } = votesText(votes, isQuorum);
   const [fewest] = voters.proposers
     .map(({ id, voting }) => ({ id, count: voting.length }))
     .filter(({ count }) => count < votes.voting)
     .sort((a, b) => a.count - b.count)
-    .map(({ id, count }) =>
-      sentence(`proposer ${id} reaches ${count} of them`, `提议者 ${id} 只能联系到其中 ${count} 个`),
-    );
+    .map(({ id, count }) => sentence(text('proposer {id} reaches {count} of them', { id, count })));
   const health = !isQuorum ? 'bad' : votes.voting === votes.acceptors ? 'good' : 'warn';
-  return { health, ...votes, words: joined(sentence(en, zh), fewest ?? NOTHING) };
+  return { health, ...votes, words: paragraph(sentence(votesText(votes, isQuorum)), fewest ?? NOTHING) };
 }
 
 export const LOG_STATES: Readonly<Record<LogState, readonly [Health, Text]>> = {
   led: ['good', NOTHING],
-  idle: ['unknown', text('none needed now', '目前不需要')],
-  'fast-open': ['unknown', text('open for fast votes', '可快速投票')],
+  idle: ['unknown', text('none needed now')],
+  'fast-open': ['unknown', text('open for fast votes')],
   pending: ['unknown', NO_ANSWER],
-  unlearned: ['unknown', text('ended, or not learned', '已结束，或尚未学到')],
-  'no-learner': ['warn', text('no learner', '没有学习者')],
-  'no-session-table': ['bad', text('no learner', '没有学习者')],
-  'no-quorum': ['bad', text('no quorum', '达不到法定人数')],
-  'no-room': ['bad', text('no room', '没有空间')],
-  'no-leader': ['bad', text('no leader', '没有领导者')],
+  unlearned: ['unknown', text('ended, or not learned')],
+  'no-learner': ['warn', text('no learner')],
+  'no-session-table': ['bad', text('no learner')],
+  'no-quorum': ['bad', text('no quorum|in the overview')],
+  'no-room': ['bad', text('no room')],
+  'no-leader': ['bad', text('no leader')],
 };
 
 type NamedLog = Pick<LogLine, 'log' | 'store'>;
@@ -215,5 +214,5 @@ export function countStores(logs: readonly NamedLog[]): number {
 }
 
 export function tookOver(before: number | undefined): Text {
-  return before === undefined ? NOTHING : text(`took over from proposer ${before}`, `接替了提议者 ${before}`);
+  return before === undefined ? NOTHING : text('took over from proposer {before}', { before });
 }

@@ -7,7 +7,7 @@ import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import { isQuorumLost, LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
 import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
 import type { RoleName } from '../../../../shared/ops/endpoints.ts';
-import { msText, quoted, text } from '../../../../shared/ops/language.ts';
+import { msText, quoted } from '../../../../shared/ops/language.ts';
 import { answering, isReady, whoOf } from '../../../../shared/ops/member.ts';
 import type { Member, Said } from '../../../../shared/ops/member.ts';
 import { countText } from '../../../../shared/ops/text.ts';
@@ -35,6 +35,7 @@ import {
   troubleOf,
   worstOf,
 } from './draw.ts';
+import { text } from '../language.ts';
 
 export interface Look {
   /** All that were asked, also standbys. */
@@ -140,30 +141,30 @@ function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Troubl
 }
 
 function untroubled({ said, isPending }: Member, { verdict }: Diagnosis): Pick<MemberState, 'health' | 'word'> {
-  if (typeof said === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known', '未知') };
+  if (typeof said === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known') };
   // A proposer calls itself ready until two of its probes have failed.
   const lacksQuorum = said.role === 'proposer' && isQuorumLost(verdict.reason);
   // One that only waits for others must not catch the eye.
   return isReady(said) && !lacksQuorum
-    ? { health: 'good', word: text('ready', '就绪') }
-    : { health: 'unknown', word: text('waiting', '等待中') };
+    ? { health: 'good', word: text('ready') }
+    : { health: 'unknown', word: text('waiting') };
 }
 
 function factOf({ said }: Member, lag: number | undefined, isFollowing: boolean): Text {
   if (typeof said === 'string') return NOTHING;
   switch (said.role) {
     case 'proposer':
-      return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
+      return text('leads {logs}', { logs: countText(said.status.led, 'log'), led: said.status.led });
     case 'acceptor': {
       const us = said.status.journal?.syncUs;
-      return us === undefined ? NOTHING : text(`fsync ${msText(us / 1_000)}`, `落盘 ${msText(us / 1_000)}`);
+      return us === undefined ? NOTHING : text('fsync {duration}', { duration: msText(us / 1_000) });
     }
     case 'learner':
-      if (lag !== undefined) return text(`${countText(lag, 'slot')} behind`, `落后 ${lag} 个槽位`);
+      if (lag !== undefined) return text('{slots} behind', { slots: countText(lag, 'slot'), lag });
       if (!isFollowing) return NOTHING;
       return said.logs.length < LOGS_MAX
-        ? text('keeps up', '没有落后')
-        : text(`keeps up in the first ${LOGS_MAX} logs`, `前 ${LOGS_MAX} 个日志没有落后`);
+        ? text('keeps up')
+        : text('keeps up in the first {logsMax} logs', { logsMax: LOGS_MAX });
   }
 }
 
@@ -188,7 +189,7 @@ function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Te
       .map(({ log, applied, waitsFor }) => ({
         log,
         at: String(applied),
-        what: text(`slot ${applied}`, `槽位 ${applied}`),
+        what: text('slot {applied}', { applied }),
         forWhat: NOTHING,
         quote: quoted(waitsFor),
       }));
@@ -197,12 +198,12 @@ function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Te
     .map(({ log, leading, watermark, inFlight, queued }) => ({
       log,
       at: `${leading === Leading.LEADING_LEADS} ${watermark}`,
-      what: text(countText(inFlight + queued, 'proposal'), `${inFlight + queued} 个提案`),
+      what: inFlight + queued === 1 ? text('1 proposal') : text('{count} proposals', { count: inFlight + queued }),
       forWhat:
         leading !== Leading.LEADING_LEADS
-          ? text('a leader', '领导者')
+          ? text('a leader')
           : inFlight > 0
-            ? text('the votes of a quorum', '法定人数的投票')
-            : text('the leader to send them', '领导者发出它们'),
+            ? text('the votes of a quorum')
+            : text('the leader to send them'),
     }));
 }

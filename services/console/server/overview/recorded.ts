@@ -2,7 +2,7 @@
 import type { Traced } from '../../../../shared/client/trace-merge.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
-import { msText, quoted, text } from '../../../../shared/ops/language.ts';
+import { msText, quoted } from '../../../../shared/ops/language.ts';
 import { isSame } from '../../../../shared/ops/member.ts';
 import { linkFindings, talk } from '../../../../shared/ops/diagnosis/links.ts';
 import type { Hearing } from '../../../../shared/ops/diagnosis/links.ts';
@@ -12,6 +12,7 @@ import { keyOf } from '../../api/overview.ts';
 import type { LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { byRoleAndId, firstOf, hearingOf, NOTHING, SHOWN, sortedLines, tookOver, troubleOf, worstOf } from './draw.ts';
+import { text } from '../language.ts';
 
 /** So many messages in a row that do not arrive within a tick are a partition. */
 const LOST_MIN = 3;
@@ -47,7 +48,6 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
     ...troubleOf(finding, { sinceMs: atMs - (finding.forMs ?? 0), orEarlier: false }),
     detail: text(
       'Messages were sent, and the recording does not show them arrive: a link is cut, or a member is down.',
-      '消息已发出，但记录中没有它们到达：链路中断，或者有成员停止了。',
     ),
   }));
   const lastSeen = new Map(events.map(({ member, wallMs }) => [keyOf(member), wallMs]));
@@ -58,11 +58,7 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
     return {
       ...member,
       health: trouble?.health ?? (ago === undefined ? 'unknown' : 'good'),
-      word: trouble
-        ? text('not heard', '听不到')
-        : ago === undefined
-          ? text('not seen', '未出现')
-          : text('seen', '已出现'),
+      word: trouble ? text('not heard') : ago === undefined ? text('not seen') : text('seen'),
       fact: ago ?? NOTHING,
       counts: member.role === 'acceptor' && ago !== undefined && trouble === undefined,
     };
@@ -83,7 +79,7 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
 }
 
 function agoText(ms: number): Text {
-  return ms < 1 ? text('just now', '刚才') : text(`${msText(ms)} ago`, `${msText(ms)} 前`);
+  return ms < 1 ? text('just now') : text('{duration} ago', { duration: msText(ms) });
 }
 
 function verdictOf(events: readonly Event[], remark: string | undefined, atMs: number): Verdict {
@@ -94,12 +90,12 @@ function verdictOf(events: readonly Event[], remark: string | undefined, atMs: n
     canDecide: null,
     title:
       chosen === undefined
-        ? text('No value has been chosen so far', '至此还没有值被选定')
-        : text(`At this moment, the last value was chosen ${ago.en}`, `在这一时刻，最近一个值选定于 ${ago.zh}`),
+        ? text('No value has been chosen so far')
+        : text('At this moment, the last value was chosen {ago}', { ago }),
     why:
       remark === undefined
-        ? text('A recording shows what happened, not what was possible.', '记录只说明发生了什么，不说明什么是可能的。')
-        : text(`The last remark: ${quoted(remark)}`, `最近的备注：${quoted(remark)}`),
+        ? text('A recording shows what happened, not what was possible.')
+        : text('The last remark: {remark}', { remark: quoted(remark) }),
   };
 }
 
@@ -107,8 +103,8 @@ function quorumOf(states: readonly MemberState[]): Quorum {
   const acceptors = states.filter(({ role }) => role === 'acceptor').length;
   const voting = states.filter(({ counts }) => counts).length;
   const words = text(
-    `${voting} of ${acceptors} acceptors are seen and heard. A recording does not name the quorum system.`,
-    `${acceptors} 个接受者中有 ${voting} 个已出现且未失去联系。记录中没有法定人数的设置。`,
+    '{voting} of {acceptors} acceptors are seen and heard. A recording does not name the quorum system.',
+    { voting, acceptors },
   );
   return { health: 'unknown', acceptors, voting, needed: null, words };
 }
@@ -143,7 +139,7 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
 function linesOf(events: readonly Event[]): LogLine[] {
   const lines = new Map<string, LogLine>();
   const lastLeaders = new Map<string, number>();
-  const none = { health: 'unknown', leader: null, note: text('none seen', '未见领导者') } as const;
+  const none = { health: 'unknown', leader: null, note: text('none seen') } as const;
   for (const { kind, log, member, word, protocol, ballot, first = 0, count } of events) {
     if (!['leader', 'chosen', 'learned'].includes(kind) || isProbeLog(log)) continue;
     let line = lines.get(log) ?? { log, ...none, ballot: null, chosen: 0 };

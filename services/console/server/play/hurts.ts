@@ -9,7 +9,7 @@ import { askPlace, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
 import { isDown } from '../../../../shared/ops/reach.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
-import { nameOf, text } from '../../../../shared/ops/language.ts';
+import { nameOf } from '../../../../shared/ops/language.ts';
 import { actionText, peersText } from '../../../../shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
@@ -17,6 +17,7 @@ import { DELAY_MS, FAULT_MINUTES } from '../../api/play.ts';
 import type { FaultLine, Hurt, MemberHurt } from '../../api/play.ts';
 import type { Processes, Setting } from '../route.ts';
 import { hurtOf, idOf, lineOfHurt } from './words.ts';
+import { text } from '../language.ts';
 
 const FAULT_MS = FAULT_MINUTES * 60_000;
 const ALL_MEMBERS = [{ role: undefined, id: undefined }];
@@ -256,9 +257,9 @@ function lineOf({ id, action, peers, direction, forMs }: Fault, at: Who): FaultL
   const hurt = hurtOf(id);
   const secondsLeft = forMs === 0 ? null : Math.ceil(forMs / 1_000);
   if (hurt !== null) return lineOfHurt(hurt, secondsLeft);
-  const { en, zh } = nameOf(at);
+  const member = nameOf(at);
   const quote = `${id}: ${actionText(action)} ${WAYS[direction]} ${peersText(peers.slice(0, 16))}`;
-  return { id, hurt, text: text(`a fault at ${en}`, `${zh} 上的故障`), quote, cuts: [], secondsLeft };
+  return { id, hurt, text: text('a fault at {member}', { member }), quote, cuts: [], secondsLeft };
 }
 
 /** Faults are switched off there. */

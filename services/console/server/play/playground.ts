@@ -2,7 +2,7 @@
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
-import { nameOf, text } from '../../../../shared/ops/language.ts';
+import { nameOf, verbatim } from '../../../../shared/ops/language.ts';
 import type { Who } from '../../api/overview.ts';
 import { BEATS_MAX } from '../../api/play.ts';
 import type { Beat, Hurt, Playground, TaskStep, TourName } from '../../api/play.ts';
@@ -17,6 +17,7 @@ import { hintOf, outcomeOf, seatsOf, stepAfter } from './task.ts';
 import type { Seats } from './task.ts';
 import { healedText, hurtOf, hurtText } from './words.ts';
 import { memo } from '../../../../shared/process/memo.ts';
+import { text } from '../language.ts';
 
 const STORY_MAX = 30;
 const FAULTS_MAX = 100;
@@ -32,7 +33,7 @@ export class Ground {
   #probing: AbortController | undefined;
   #beats: Beat[] = [];
   #step: TaskStep = 'spare';
-  #outcome: Told = { health: 'unknown', text: text('No value is proposed yet.', '还没有提议任何值。') };
+  #outcome: Told = { health: 'unknown', text: text('No value is proposed yet.') };
   #story: Playground['story'] = [];
   /** The first beat after an act is told, also if nothing has changed: that is the lesson. */
   #actedAtMs: number | undefined;
@@ -62,12 +63,7 @@ export class Ground {
       faults: faults.slice(0, FAULTS_MAX),
       faultsOmitted: Math.max(0, faults.length - FAULTS_MAX),
       faultsUnknown:
-        unreachable.length === 0
-          ? null
-          : text(
-              `No answer from ${names.en}: faults there are not known.`,
-              `${names.zh} 没有应答：那里有哪些故障不得而知。`,
-            ),
+        unreachable.length === 0 ? null : text('No answer from {names}: faults there are not known.', { names }),
       acceptors: seats.acceptors,
       isProbing: this.#probing !== undefined,
       beats: this.#beats,
@@ -106,7 +102,7 @@ export class Ground {
       this.stopProbe();
       this.#outcome = {
         health: 'bad',
-        text: text('The console cannot propose values.', '控制台无法提议。'),
+        text: text('The console cannot propose values.'),
         quote: messageOf(error),
       };
       this.#tell(this.#outcome);
@@ -120,7 +116,7 @@ export class Ground {
     if (this.#step !== 'done') this.#step = 'spare';
     this.#outcome = {
       health: 'unknown',
-      text: text('The console has stopped proposing values.', '控制台已停止提议。'),
+      text: text('The console has stopped proposing values.'),
     };
     this.#tell(this.#outcome);
   }
@@ -132,22 +128,21 @@ export class Ground {
   }
 
   async #undo(isStopping = false): Promise<void> {
-    if (await this.#change(this.#hurts.undo(isStopping)))
-      this.#acted(text('Healed: the faults of this console.', '已修复：本控制台制造的故障。'));
+    if (await this.#change(this.#hurts.undo(isStopping))) this.#acted(text('Healed: the faults of this console.'));
   }
 
   async hurt(hurt: Hurt): Promise<void> {
     await this.#change(this.#hurts.make(hurt));
-    const { en, zh } = hurtText(hurt);
-    this.#acted(text(`Fault: ${en}.`, `故障：${zh}。`));
+    const fault = hurtText(hurt);
+    this.#acted(text('Fault: {fault}.', { fault }));
   }
 
   async heal(id: string | undefined): Promise<void> {
     const wasInForce = await this.#change(this.#hurts.heal(id === undefined ? undefined : [id]));
     if (!wasInForce) return;
     const hurt = id === undefined ? null : hurtOf(id);
-    const { en, zh } = hurt === null ? text(id ?? 'all faults', id ?? '所有故障') : healedText(hurt);
-    this.#acted(text(`Healed: ${en}.`, `已修复：${zh}。`));
+    const fault = hurt === null ? (id === undefined ? text('all faults') : verbatim(id)) : healedText(hurt);
+    this.#acted(text('Healed: {fault}.', { fault }));
   }
 
   async #change<T>(act: Promise<T>): Promise<T> {
@@ -198,13 +193,11 @@ export class Ground {
 }
 
 function refusalOf(unwilling: readonly Who[], isTouring: boolean): Text | null {
-  const { en, zh } = nameOf(...unwilling);
+  const members = nameOf(...unwilling);
   if (unwilling.length > 0)
     return text(
-      `Faults are switched off at ${en}, as they should be in production. To play, start a cluster with --faults: npm start -- --faults`,
-      `${zh} 关闭了故障注入，生产环境本应如此。想动手试试，请用 --faults 启动集群：npm start -- --faults`,
+      'Faults are switched off at {members}, as they should be in production. To play, start a cluster with --faults: npm start -- --faults',
+      { members },
     );
-  return isTouring
-    ? text('A tour is running. It has the cluster to itself until it ends.', '导览正在进行。结束之前，集群归它独用。')
-    : null;
+  return isTouring ? text('A tour is running. It has the cluster to itself until it ends.') : null;
 }

@@ -5,13 +5,14 @@ import type { Demo } from '../../../../shared/ops/demo/demos.ts';
 import type { Stage } from '../../../../shared/ops/demo/stage.ts';
 import type { Teller } from '../../../../shared/ops/demo/teller.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
-import { nameOf, text } from '../../../../shared/ops/language.ts';
+import { nameOf } from '../../../../shared/ops/language.ts';
 import type { Step } from '../../../../shared/ops/trace/rows.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';
 import type { ChartRow, Tour, TourName, TourScene } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
+import { text } from '../language.ts';
 
 const ROWS_MAX = 40;
 const WAIT_MS_MAX = FAULT_MINUTES * 60_000;
@@ -52,7 +53,7 @@ export class RunningTour {
       teller: (stage) => this.#tellerOn(stage),
       onAgain: (quote) =>
         this.#set({
-          note: { health: 'unknown', text: text('Played again, with another log.', '换了一个日志重新演示。'), quote },
+          note: { health: 'unknown', text: text('Played again, with another log.'), quote },
         }),
       onClosed: ({ unhealed, faultMs }) => {
         this.#endScene?.();
@@ -62,7 +63,7 @@ export class RunningTour {
     }).then(
       () => {
         const all = this.#claims;
-        const said = text(`All ${all} statements match the members’ events.`, `全部 ${all} 个论断都与成员的事件相符。`);
+        const said = text('All {all} statements match the members’ events.', { all });
         this.#end('done', { health: 'good', text: said });
       },
       (error: unknown) => {
@@ -71,7 +72,7 @@ export class RunningTour {
         else
           this.#end('failed', {
             health: 'bad',
-            text: text('The tour has failed.', '导览失败了。'),
+            text: text('The tour has failed.'),
             quote: messageOf(error),
           });
       },
@@ -132,10 +133,7 @@ export class RunningTour {
   async #wait(next: Text): Promise<void> {
     this.#endScene?.();
     if (this.#tour.scenes.length >= this.#allowed && !this.#stop.signal.aborted) {
-      const why = text(
-        `Nobody pressed Next for ${FAULT_MINUTES} minutes.`,
-        `${FAULT_MINUTES} 分钟内没有人按“下一步”。`,
-      );
+      const why = text('Nobody pressed Next for {faultMinutes} minutes.', { faultMinutes: FAULT_MINUTES });
       const timer = setTimeout(() => void this.stop(why), WAIT_MS_MAX);
       this.#set({ state: 'waiting', next });
       await new Promise<void>((resolve) => (this.#goOn = resolve));
@@ -166,20 +164,20 @@ export class RunningTour {
 }
 
 /** Adds what became of a tour's faults. `faultMs`: how long they last by themselves. */
-export function withHealing({ health, text: { en, zh } }: Told, unhealed: readonly Who[], faultMs: number): Told {
-  if (unhealed.length === 0) return { health, text: text(`${en} Its faults are healed.`, `${zh}它的故障已修复。`) };
+export function withHealing({ health, text: outcome }: Told, unhealed: readonly Who[], faultMs: number): Told {
+  if (unhealed.length === 0) return { health, text: text('{outcome} Its faults are healed.', { outcome }) };
   const [names, minutes] = [nameOf(...unhealed), Math.ceil(faultMs / 60_000)];
   return {
     health: health === 'bad' ? health : 'warn',
     text: text(
-      `${en} No answer from ${names.en}: its faults there may last up to ${minutes} minutes. Use “Heal everything”.`,
-      `${zh}${names.zh} 没有应答：那里的故障可能还会持续最多 ${minutes} 分钟。请使用“全部修复”。`,
+      '{outcome} No answer from {names}: its faults there may last up to {minutes} minutes. Use “Heal everything”.',
+      { outcome, names, minutes },
     ),
   };
 }
 
 function rowOf({ from, to, shaded, text: en, zh, part }: Step): ChartRow {
-  return { from, to, shaded, text: text(en, zh), part };
+  return { from, to, shaded, text: { en, zh }, part };
 }
 
 function chartOf(all: readonly ChartRow[], omitted: number): Pick<TourScene, 'rows' | 'rowsOmitted'> {

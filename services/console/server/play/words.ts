@@ -4,7 +4,8 @@ import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, LINK_HURTS, MEMBER_HURTS } from '../../api/play.ts';
 import type { FaultLine, Hurt } from '../../api/play.ts';
 import type { Role, Text } from '../../api/protocol.ts';
-import { nameOf, text } from '../../../../shared/ops/language.ts';
+import { nameOf } from '../../../../shared/ops/language.ts';
+import { text } from '../language.ts';
 
 /** `console.isolate.acceptor-2`, `console.cut.proposer-1.acceptor-2` */
 export function idOf(hurt: Hurt): string {
@@ -34,27 +35,27 @@ export function lineOfHurt(hurt: Hurt, secondsLeft: number | null): FaultLine {
 }
 
 export function healedText(hurt: Hurt): Text {
-  const { en, zh } = nameOf(hurt.member);
+  const member = nameOf(hurt.member);
   const to = nameOf('to' in hurt ? hurt.to : hurt.member);
   return {
-    isolate: text(`${en} is no longer cut off`, `${zh} 不再被切断`),
-    delay: text(`messages of ${en} are no longer delayed`, `${zh} 的消息不再延迟`),
-    pause: text(`${en} runs again`, `${zh} 恢复运行`),
-    kill: text(`${en} is started again`, `${zh} 已重新启动`),
-    cut: text(`the link between ${en} and ${to.en} is no longer cut`, `${zh} 与${to.zh} 之间的链路不再被切断`),
-    'one-way': text(`messages from ${en} to ${to.en} are no longer dropped`, `${zh} 发给${to.zh} 的消息不再被丢弃`),
+    isolate: text('{member} is no longer cut off', { member }),
+    delay: text('messages of {member} are no longer delayed', { member }),
+    pause: text('{member} runs again', { member }),
+    kill: text('{member} is started again', { member }),
+    cut: text('the link between {member} and {to} is no longer cut', { member, to }),
+    'one-way': text('messages from {member} to {to} are no longer dropped', { member, to }),
   }[hurt.kind];
 }
 
 export function hurtText(hurt: Hurt): Text {
-  const { en, zh } = nameOf(hurt.member);
+  const member = nameOf(hurt.member);
   const to = nameOf('to' in hurt ? hurt.to : hurt.member);
   return {
-    isolate: text(`${en} is cut off from all members`, `${zh} 与所有成员的联系被切断`),
-    delay: text(`messages of ${en} are ${DELAY_MS} ms late`, `${zh} 的消息晚到 ${DELAY_MS} 毫秒`),
-    pause: text(`${en} is paused (SIGSTOP)`, `${zh} 被暂停（SIGSTOP）`),
-    kill: text(`${en} is killed (SIGKILL)`, `${zh} 被杀死（SIGKILL）`),
-    cut: text(`the link between ${en} and ${to.en} is cut`, `${zh} 与${to.zh} 之间的链路被切断`),
-    'one-way': text(`messages from ${en} to ${to.en} are lost`, `${zh} 发给${to.zh} 的消息全部丢失`),
+    isolate: text('{member} is cut off from all members', { member }),
+    delay: text('messages of {member} are {delayMs} ms late', { member, delayMs: DELAY_MS }),
+    pause: text('{member} is paused (SIGSTOP)', { member }),
+    kill: text('{member} is killed (SIGKILL)', { member }),
+    cut: text('the link between {member} and {to} is cut', { member, to }),
+    'one-way': text('messages from {member} to {to} are lost', { member, to }),
   }[hurt.kind];
 }

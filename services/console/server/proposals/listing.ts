@@ -1,7 +1,7 @@
 /** The stories that a filter selects, as one page of the list; and the page of one story. */
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { sentence, text } from '../../../../shared/ops/language.ts';
+import { paragraph, sentence } from '../../../../shared/ops/language.ts';
 import type { Filter, Gap, Listing, Notice, Proposal, Row, Which } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
 import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
@@ -13,6 +13,7 @@ import { hasRevision, storyAt } from './stories.ts';
 import type { Story } from './stories.ts';
 import { wholeOf } from './time.ts';
 import { logNameOf, noticeOf, placeOf, rangeText, roleOf } from './words.ts';
+import { text } from '../language.ts';
 
 const ROWS_MAX = 20;
 const NOTICES_MAX = 12;
@@ -24,18 +25,13 @@ const FEATURE_MS = 2_500;
 /** The same notice within so long is counted, not repeated. */
 const REPEAT_MS = 2 * DEFAULT_TIMING.callMs;
 
-const FORGETFUL = text(
-  'Members keep only their latest steps, and none over a restart.',
-  '成员只保留最近的步骤，重启后全部清空。',
-);
+const FORGETFUL = text('Members keep only their latest steps, and none over a restart.');
 
 const SEARCHED_LIVE = text(
   'Values are not searched. Keys are, if your user may read them, in the last 10,000 revisions that are not compacted.',
-  '不搜索值。键只在最近 10,000 个未压缩的修订号中搜索，且你的用户须有权读取。',
 );
 const SEARCHED_RECORDED = text(
   'Values are not searched, and a recording has no keys: find a write by its revision (rev 17) or slot (#17).',
-  '不搜索值，记录中也没有键：请按修订号（rev 17）或槽位（#17）查找写入。',
 );
 
 export async function pageOf(source: Source, names: Names, which: Which): Promise<Proposal | { gone: Text }> {
@@ -54,21 +50,14 @@ export async function pageOf(source: Source, names: Names, which: Which): Promis
 
 function goneOf(which: Which, isLive: boolean, log?: string): Text {
   if ('key' in which && /^\w+-waiting@/.test(which.key))
-    return text(
-      'That proposer reports no waiting proposals in this log any more.',
-      '该提议者已不再报告此日志中有等待的提案。',
-    );
-  if ('store' in which && log === undefined) return text('There is no such store.', '没有这个存储。');
-  const what =
-    'key' in which
-      ? text('this proposal', '这个提案')
-      : text(`revision ${which.revision}`, `修订号 ${which.revision} `);
-  if (!isLive)
-    return text(`The way of ${what.en} is not known from this recording.`, `${what.zh}的路径无法从这份记录得知。`);
-  return text(
-    `The way of ${what.en} is not known: the members that answer do not remember it. ${FORGETFUL.en}`,
-    `${what.zh}的路径已无从得知：有应答的成员都不记得它。${FORGETFUL.zh}`,
-  );
+    return text('That proposer reports no waiting proposals in this log any more.');
+  if ('store' in which && log === undefined) return text('There is no such store.');
+  const what = 'key' in which ? text('this proposal') : text('revision {revision}', { revision: which.revision });
+  if (!isLive) return text('The way of {what} is not known from this recording.', { what });
+  return text('The way of {what} is not known: the members that answer do not remember it. {forgetful}', {
+    what,
+    forgetful: FORGETFUL,
+  });
 }
 
 /** The function returned makes the listing as it is then. */
@@ -158,8 +147,15 @@ function slowestOf(stories: readonly Story[]): Story[] {
 function gapBelow({ log, first = 0, gapFrom }: Story): Gap[] {
   if (gapFrom === undefined) return [];
   const [place, slots] = [placeOf(log), rangeText(gapFrom, first - 1)];
-  const en = `a gap: the steps of slot${first - gapFrom > 1 ? 's' : ''} ${slots} of ${place.en} are not known`;
-  return [{ gap: sentence(en, `此处有缺口：${place.zh}的槽位 ${slots} 的步骤无从得知`) }];
+  return [
+    {
+      gap: sentence(
+        first - gapFrom > 1
+          ? text('a gap: the steps of slots {slots} of {place} are not known', { slots, place })
+          : text('a gap: the steps of slot {slots} of {place} are not known', { slots, place }),
+      ),
+    },
+  ];
 }
 
 function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs: number): Notice[] {
@@ -183,14 +179,12 @@ function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs:
 /** `stories`: all that were searched. Members are blamed for forgetting only if steps are really missing. */
 function emptyOf({ log, role, find, outcome }: Filter, isLive: boolean, stories: readonly Story[]): Listing['empty'] {
   if (isLive && (log ?? role ?? find ?? outcome) === undefined)
-    return { isIdle: true, told: text('The members that answer remember no write.', '有应答的成员不记得任何写入。') };
+    return { isIdle: true, told: text('The members that answer remember no write.') };
   const hasGaps = stories.length === 0 || stories.some(({ gapFrom }) => gapFrom !== undefined);
   const parts = [
-    isLive
-      ? text('No recent proposal matches.', '近期的提案中没有符合条件的。')
-      : text('Nothing in the recording matches.', '记录中没有符合条件的内容。'),
+    isLive ? text('No recent proposal matches.') : text('Nothing in the recording matches.'),
     ...(find === undefined ? [] : [isLive ? SEARCHED_LIVE : SEARCHED_RECORDED]),
     ...(isLive && hasGaps ? [FORGETFUL] : []),
   ];
-  return { isIdle: false, told: text(parts.map(({ en }) => en).join(' '), parts.map(({ zh }) => zh).join('')) };
+  return { isIdle: false, told: paragraph(...parts) };
 }

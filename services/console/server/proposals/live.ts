@@ -3,7 +3,7 @@ import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { clientHeader } from '../../../../shared/client/client.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
-import { nameOf, text } from '../../../../shared/ops/language.ts';
+import { nameOf } from '../../../../shared/ops/language.ts';
 import { ask } from '../../../../shared/ops/reach.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { memo } from '../../../../shared/process/memo.ts';
@@ -15,6 +15,7 @@ import type { Known, Source, Witness } from './source.ts';
 import { join } from './stories.ts';
 import type { Past, Seen } from './stories.ts';
 import { roleOf } from './words.ts';
+import { text } from '../language.ts';
 
 /** Limit for the steps that are kept because somebody has seen them. */
 const KEPT_MAX = 20_000;
@@ -124,11 +125,11 @@ export function remembered(
 function coverageOf(members: readonly Witness[]): Known['coverage'] {
   const silent = members.filter(({ isAnswering }) => !isAnswering);
   const [all, some] = [members.length, members.length - silent.length];
-  const told = text(`What ${some} of ${all} members remember`, `${all} 个成员中的 ${some} 个所记得的`);
+  const told = text('What {some} of {all} members remember', { some, all });
   if (silent.length === 0) return { health: all === 0 ? 'bad' : 'good', told };
   const who = nameOf(...silent.map((member) => ({ role: roleOf(member), id: member.id })));
   return {
     health: some === 0 ? 'bad' : 'warn',
-    told: text(`${told.en} · no answer from ${who.en}`, `${told.zh} · ${who.zh} 没有应答`),
+    told: text('{told} · no answer from {who}', { told, who }),
   };
 }

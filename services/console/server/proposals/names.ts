@@ -13,7 +13,7 @@ import type { EntryKind } from '../../../../shared/client/types.ts';
 import { formatProposalId, parseProposalId } from '../../../../shared/client/proposal-id.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry } from '../../../../shared/machine/stores.ts';
-import { quoted, text } from '../../../../shared/ops/language.ts';
+import { quoted } from '../../../../shared/ops/language.ts';
 import { ask, untilInterrupted } from '../../../../shared/ops/reach.ts';
 import { listedBy } from '../../../../shared/ops/store/served.ts';
 import { ChangesServiceService } from '../../../../shared/wire/gen-store/synod/store/v1/changes.ts';
@@ -27,6 +27,7 @@ import { Stores, explained } from '../store/stores.ts';
 import type { OpenStore } from '../store/stores.ts';
 import type { Story } from './stories.ts';
 import { OPENS_SESSION, beforeQuote, placeOf, valueText } from './words.ts';
+import { text } from '../language.ts';
 
 export interface Named {
   readonly what?: Text;
@@ -46,7 +47,7 @@ export interface Focus {
 type NamedStore = OpenStore & { readonly name: string };
 type Revisions = NonNullable<Story['revisions']>;
 
-const WITHOUT_VALUE: Partial<Record<EntryKind, Text>> = { 'no-op': text('no-op', '空操作'), session: OPENS_SESSION };
+const WITHOUT_VALUE: Partial<Record<EntryKind, Text>> = { 'no-op': text('no-op'), session: OPENS_SESSION };
 
 export class Names {
   /** By log: why its store gave no answer the last time. */
@@ -131,8 +132,7 @@ export class Names {
       isCut: cut,
       deleted,
     }));
-    if (list.length === 0)
-      return { why: answer.compacted > first ? text('compacted', '已压缩') : text('no right to read', '无权读取') };
+    if (list.length === 0) return { why: answer.compacted > first ? text('compacted') : text('no right to read') };
     const named = { writes: { store: answer.store, list, hasMore: answer.more } };
     if (focus.keyPart !== undefined) this.#matches.set(asked, named);
     return named;
@@ -155,10 +155,10 @@ export class Names {
       return { ...answer, store: store.name };
     } catch (error) {
       if (this.#stores.get(log) !== opened) return undefined;
-      const { en, zh } = placeOf(log);
+      const place = placeOf(log);
       this.troubles.set(log, {
         health: 'warn',
-        text: beforeQuote(`the keys of ${en} cannot be named`, `无法列出${zh}的键`),
+        text: beforeQuote(text('the keys of {place} cannot be named', { place })),
         quote: quoted(signal.aborted ? 'the store does not answer in time' : messageOf(explained(error))),
       });
       // A store that is only slow keeps its client, because a new one would have to log in again.

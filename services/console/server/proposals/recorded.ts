@@ -3,7 +3,7 @@ import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { TraceMerger, memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { text } from '../../../../shared/ops/language.ts';
+import { verbatim } from '../../../../shared/ops/language.ts';
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import { isUsersLog } from '../../../../shared/trace/recent.ts';
@@ -11,6 +11,7 @@ import type { Text } from '../../api/protocol.ts';
 import type { Source } from './source.ts';
 import { join } from './stories.ts';
 import type { Seen } from './stories.ts';
+import { text } from '../language.ts';
 
 /** Events that are steps as they are. */
 const AS_THEY_ARE = new Set<Traced['kind']>([
@@ -19,16 +20,10 @@ const AS_THEY_ARE = new Set<Traced['kind']>([
 ]);
 
 export function recordedSource({ events, remarks, dropped, skipped }: Recording): Source {
-  const [all, missing] = [events.length, dropped + skipped].map((count) => count.toLocaleString('en'));
-  const rest =
-    dropped + skipped === 0
-      ? text('')
-      : text(` ${missing} more are missing or left out.`, `另有 ${missing} 个缺失或被略去。`);
+  const [all, missing] = [events.length.toLocaleString('en'), (dropped + skipped).toLocaleString('en')];
+  const rest = dropped + skipped === 0 ? verbatim('') : text(' {missing} more are missing or left out.', { missing });
   const lacks = lackingIn(events);
-  const told = text(
-    `A recording of ${all} events.${rest.en}${lacks.en}`,
-    `一份记录，含 ${all} 个事件。${rest.zh}${lacks.zh}`,
-  );
+  const told = text('A recording of {all} events.{rest}{lacks}', { all, rest, lacks });
   const members = new Map(
     events.map(({ member }) => [memberShort(member), { ...member, isAnswering: true, sinceMs: 0 }]),
   );
@@ -36,16 +31,16 @@ export function recordedSource({ events, remarks, dropped, skipped }: Recording)
     ...join(...stepsOf(aligned(events.filter(({ log }) => isUsersLog(log))))),
     members: [...members.values()],
     coverage: { health: rest.en === '' ? 'good' : 'warn', told } as const,
-    remarks: remarks.map(({ wallMs, remark }) => ({ atMs: wallMs, told: text(remark) })),
+    remarks: remarks.map(({ wallMs, remark }) => ({ atMs: wallMs, told: verbatim(remark) })),
   });
   return { isLive: false, look: () => look, keep: () => undefined };
 }
 
 function lackingIn(events: readonly Traced[]): Text {
-  if (!events.some(({ log }) => isStoreLog(log))) return text('');
+  if (!events.some(({ log }) => isStoreLog(log))) return verbatim('');
   return events.some(({ kind }) => kind === 'revision')
-    ? text(' It has the revisions of stores, but not their keys.', '其中有存储的修订号，但没有键。')
-    : text(' It has neither the revisions nor the keys of stores.', '其中既没有存储的修订号，也没有键。');
+    ? text(' It has the revisions of stores, but not their keys.')
+    : text(' It has neither the revisions nor the keys of stores.');
 }
 
 /** An event that ends a step finds the one that began it by what both name. Also returns what still waits at the end. */

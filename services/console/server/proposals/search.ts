@@ -4,14 +4,21 @@ import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import type { Focus, Names } from './names.ts';
 import { hasRevision, hasSlot } from './stories.ts';
 import type { Story } from './stories.ts';
+import { text } from '../language.ts';
+
+const [SLOT, REVISION] = [text('slot'), text('revision')];
+/** Matches `17`, `#17`, `slot 17` and `rev. 17`, with the words in either language. */
+const NUMBER_SEARCH = new RegExp(
+  `^(?:(#|slot ?#?|${SLOT.zh} ?)|(rev\\.? ?|revision ?|${REVISION.zh} ?))?(\\d{1,15})$`,
+  'i',
+);
 
 /** For a story that is found, which of its changes to name. */
 export type Match = (story: Story) => Omit<Focus, 'limit'> | undefined;
 
 /** The function returned is called for each look. */
 export async function searchFor(find: string, names: Names): Promise<(stories: readonly Story[]) => Promise<Match>> {
-  const [, asSlot, asRevision, digits] =
-    /^(?:(#|slot ?#?|槽位 ?)|(rev\.? ?|revision ?|修订号 ?))?(\d{1,15})$/i.exec(find) ?? [];
+  const [, asSlot, asRevision, digits] = NUMBER_SEARCH.exec(find) ?? [];
   const only = asSlot ?? asRevision;
   const slot = asRevision === undefined ? Number(digits) : NaN;
   const revision = asSlot === undefined ? Number(digits) : NaN;

@@ -3,7 +3,7 @@ import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { ROLE_ORDER, msText, nameOf, sentence, text } from '../../../../shared/ops/language.ts';
+import { joinTexts, msText, nameOf, ROLE_ORDER, sentence, verbatim } from '../../../../shared/ops/language.ts';
 import { ageText, countText } from '../../../../shared/ops/text.ts';
 import { deedOf, stepName } from '../../../../shared/ops/trace/words.ts';
 import type { StepKind } from '../../../../shared/ops/trace/words.ts';
@@ -16,12 +16,13 @@ import { startOf } from './stories.ts';
 import type { Seen, Story } from './stories.ts';
 import { awaited, causeOf, wholeOf } from './time.ts';
 import { OPENS_SESSION, logNameOf, memberNameOf, placeOf, rangeText, roleOf, sameMember, valueText } from './words.ts';
+import { text } from '../language.ts';
 
 const VERDICTS: Readonly<Record<Outcome, Pick<Row, 'health' | 'verdict'>>> = {
-  chosen: { health: 'good', verdict: text('chosen', '已选定') },
-  waiting: { health: 'warn', verdict: text('waiting', '等待中') },
-  refused: { health: 'bad', verdict: text('refused', '被拒绝') },
-  unknown: { health: 'bad', verdict: text('unknown', '结果未知') },
+  chosen: { health: 'good', verdict: text('chosen') },
+  waiting: { health: 'warn', verdict: text('waiting') },
+  refused: { health: 'bad', verdict: text('refused') },
+  unknown: { health: 'bad', verdict: text('unknown') },
 };
 
 /** What is drawn where a step begins, and where it ends. */
@@ -118,10 +119,7 @@ export function proposalOf(
       const isEmpty = !marks.some(({ step }) => sameMember(step.member, member));
       return { role: roleOf(member), id: member.id, remark: isEmpty ? remarkOf(member, story) : undefined };
     });
-  const partial = text(
-    'Some steps are not known. A missing mark is not a lost message.',
-    '有些步骤无从得知。缺少标记并不表示消息丢失。',
-  );
+  const partial = text('Some steps are not known. A missing mark is not a lost message.');
   const proposal = story.steps.find((step) => step.proposal !== undefined)?.proposal;
   return {
     row: rowOf(story, named, role),
@@ -135,8 +133,8 @@ export function proposalOf(
 }
 
 function remarkOf({ isAnswering, sinceMs }: Witness, { atMs }: Story): Text {
-  if (!isAnswering) return text('does not answer', '没有应答');
-  return sinceMs > atMs ? text('does not remember that time', '不记得那段时间') : text('no step', '没有步骤');
+  if (!isAnswering) return text('does not answer');
+  return sinceMs > atMs ? text('does not remember that time') : text('no step');
 }
 
 function drawn({ kind, step, ms }: Mark, earlier: readonly Mark[], lanes: readonly Lane[]): Step {
@@ -173,16 +171,16 @@ function whatOf(story: Story, why: Text | undefined): Text {
   const { count, log, revisions } = story;
   if (revisions !== undefined) {
     const range = rangeText(revisions.first, revisions.last);
-    return text(`rev. ${range}${why ? `: ${why.en}` : ''}`, `修订号 ${range}${why ? `：${why.zh}` : ''}`);
+    return why ? text('rev. {range}: {why}', { range, why }) : text('rev. {range}', { range });
   }
-  if (stepsOf(story, 'no-op').length > 0) return text('no-op', '空操作');
-  if (story.isUpkeep === true) return text('changes no key', '未改动任何键');
+  if (stepsOf(story, 'no-op').length > 0) return text('no-op');
+  if (story.isUpkeep === true) return text('changes no key');
   // A recording may have the values of a store, which are not for everybody who may open the console.
-  if (isStoreLog(log)) return text(count > 1 ? `${count} commands` : 'a command', `${count} 条命令`);
-  if (count > 1) return text(`${count} proposals`, `${count} 个提案`);
+  if (isStoreLog(log)) return count > 1 ? text('{count} commands', { count }) : text('a command', { count });
+  if (count > 1) return text('{count} proposals', { count });
   if (story.steps.some(({ opensSession }) => opensSession === true)) return OPENS_SESSION;
   const value = stepsOf(story, 'chosen')[0]?.value;
-  return value === undefined ? text('a proposal', '一个提案') : valueText(value);
+  return value === undefined ? text('a proposal') : valueText(value);
 }
 
 /** The step that names the ballot at which it was chosen. */
@@ -201,14 +199,17 @@ function promisesOf(story: Story): Text[] {
   const ballot = formatBallot(step.ballot);
   const promised = story.promises().filter((each) => each.kind === 'promised' && atOneBallot(each, step));
   if (promised.length === 0)
-    return [sentence(`the promises for ballot ${ballot} are no longer known`, `编号 ${ballot} 的承诺已无从得知`)];
+    return [sentence(text('the promises for ballot {ballot} are no longer known', { ballot }))];
   const who = nameOf(...membersOf(promised).map((member) => ({ role: roleOf(member), id: member.id })));
   const agoMs = story.atMs - Math.min(...promised.map(({ wallMs }) => wallMs));
   const ago = agoMs < 60_000 ? msText(Math.max(0, agoMs)) : ageText(agoMs);
   return [
     sentence(
-      `${who.en} promised ballot ${ballot}, the first of them ${ago} earlier. One promise serves all later slots`,
-      `${who.zh} 承诺了编号 ${ballot}，最早的在 ${ago} 之前。一次承诺适用于之后的所有槽位`,
+      text('{who} promised ballot {ballot}, the first of them {ago} earlier. One promise serves all later slots', {
+        who,
+        ballot,
+        ago,
+      }),
     ),
   ];
 }
@@ -219,25 +220,25 @@ function sentenceOf(story: Story, acceptors: number): Text {
   const [who, log, waited] = [memberNameOf(step.member), placeOf(story.log), msText(step.ms)];
   if (story.outcome === 'waiting')
     return sentence(
-      `${who.en} has ${countText(story.count, 'proposal')} for ${log.en} without an answer, for up to ${waited}`,
-      `${who.zh}有 ${story.count} 个发往${log.zh}的提案尚无答复，最长已等待 ${waited}`,
+      text('{who} has {proposals} for {log} without an answer, for up to {waited}', {
+        who,
+        proposals: countText(story.count, 'proposal'),
+        log,
+        waited,
+        count: story.count,
+      }),
     );
-  const effect =
-    story.outcome === 'refused'
-      ? text('and it had no effect', '它没有生效')
-      : text('but it may still be chosen', '但它仍可能被选定');
-  return sentence(`${who.en} gave it up in ${log.en}, ${effect.en}`, `${who.zh}在${log.zh}中放弃了它，${effect.zh}`);
+  const effect = story.outcome === 'refused' ? text('and it had no effect') : text('but it may still be chosen');
+  return sentence(text('{who} gave it up in {log}, {effect}', { who, log, effect }));
 }
 
 function chosenSentence(story: Story, acceptors: number): Text {
   const [log, slots, whole] = [placeOf(story.log), slotsOf(story), wholeOf(story)];
-  const subject =
-    story.count === 1
-      ? text('it was chosen in slot', '它')
-      : text(`${story.count} proposals were chosen in slots`, `${story.count} 个提案`);
   const parts = [
     detourOf(story),
-    text(`${subject.en} ${slots} of ${log.en}`, `${subject.zh}在${log.zh}的槽位 ${slots} 被选定`),
+    story.count === 1
+      ? text('it was chosen in slot {slots} of {log}', { slots, log })
+      : text('{count} proposals were chosen in slots {slots} of {log}', { count: story.count, slots, log }),
   ];
   // Counts would be too low where steps are missing.
   const votes = isPartial(story)
@@ -245,21 +246,20 @@ function chosenSentence(story: Story, acceptors: number): Text {
     : membersOf(stepsOf(story, 'voted').filter((vote) => atOneBallot(vote, decisive(story)))).length;
   const applied = isPartial(story) ? 0 : membersOf(stepsOf(story, 'applied')).length;
   // Members are not asked at one instant, and forget: the known votes may be fewer than those that chose it.
-  if (votes > acceptors / 2) parts.push(text(` with ${countText(votes, 'vote')}`, `，得到 ${votes} 票`));
-  if (applied > 0) parts.push(text(`, applied by ${countText(applied, 'learner')}`, `，已由 ${applied} 个学习者应用`));
-  if (whole?.kind === 'answered')
-    parts.push(text(`, and answered after ${msText(whole.ms)}`, `，${msText(whole.ms)} 后得到答复`));
-  return sentence(parts.map(({ en }) => en).join(''), parts.map(({ zh }) => zh).join(''));
+  if (votes > acceptors / 2) parts.push(text(' with {votes}', { votes: countText(votes, 'vote'), count: votes }));
+  if (applied > 0) parts.push(text(', applied by {learners}', { learners: countText(applied, 'learner'), applied }));
+  if (whole?.kind === 'answered') parts.push(text(', and answered after {duration}', { duration: msText(whole.ms) }));
+  return sentence(joinTexts(parts));
 }
 
 /** What made its way longer than usual. */
 function detourOf(story: Story): Text {
-  if (stepsOf(story, 'collision').length > 0) return text('after a collision, ', '发生冲突之后，');
+  if (stepsOf(story, 'collision').length > 0) return text('after a collision, ');
   const leader = awaited(story).findLast(({ kind, word }) => kind === 'leader' && word === 'taken');
   const forwarded = stepsOf(story, 'answered').find(({ peer }) => peer !== undefined);
   const step = leader ?? forwarded;
-  if (step === undefined) return text('');
+  if (step === undefined) return verbatim('');
   const [who, from] = [memberNameOf(step.member), memberNameOf(step.peer ?? step.member)];
-  if (step === leader) return text(`after ${who.en} became the leader, `, `${who.zh}成为领导者之后，`);
-  return text(`passed by ${from.en} to ${who.en}, `, `经${from.zh}转发给${who.zh}，`);
+  if (step === leader) return text('after {who} became the leader, ', { who });
+  return text('passed by {from} to {who}, ', { from, who });
 }

@@ -1,9 +1,10 @@
 /** Where the time of a story went. Each duration is one that a single member has measured. */
-import { msText, text } from '../../../../shared/ops/language.ts';
+import { msText } from '../../../../shared/ops/language.ts';
 import type { Text } from '../../api/protocol.ts';
 import { startOf } from './stories.ts';
 import type { Seen, Story } from './stories.ts';
 import { memberNameOf, sameMember } from './words.ts';
+import { text } from '../language.ts';
 
 /** Where a recording does not tell when a proposal came: an Accept so soon after phase 1 has waited for it. Milliseconds. */
 const SOON_MS = 50;
@@ -42,30 +43,23 @@ export function causeOf(story: Story): Text | undefined {
   const applyMs = learned === undefined || applied === undefined ? 0 : startOf(applied) - learned.wallMs;
   const at = (step: Seen | undefined, words: (who: Text) => Text): Text => words(memberNameOf((step ?? whole).member));
   const parts: [ms: number, told: Text][] = [
-    [sync?.ms ?? 0, at(sync, (who) => text(`the disk of ${who.en}`, `${who.zh}的磁盘`))],
-    [applyMs, at(whole, (who) => text(`applying it at ${who.en}`, `${who.zh}应用它`))],
+    [sync?.ms ?? 0, at(sync, (who) => text('the disk of {who}', { who }))],
+    [applyMs, at(whole, (who) => text('applying it at {who}', { who }))],
   ];
   if (round !== undefined) {
     const ledMs = Math.min(whole.ms, Math.max(roundMs, own(round.member, 'answered')?.ms ?? 0));
     const restMs = whole.ms - ledMs - applyMs;
     // Without a vote, it is not known whether the disks were slow.
-    const votes =
-      sync === undefined
-        ? text('the wait for votes', '等待投票')
-        : text('messages to and from the acceptors', '与接受者之间的消息');
+    const votes = sync === undefined ? text('the wait for votes') : text('messages to and from the acceptors');
     parts.push([roundMs - (sync?.ms ?? 0), votes]);
-    if (awaited(story).length > 0)
-      parts.push([ledMs - roundMs + restMs, text('the wait for a leader’s promises', '等待领导者获得承诺')]);
+    if (awaited(story).length > 0) parts.push([ledMs - roundMs + restMs, text('the wait for a leader’s promises')]);
     else
       parts.push(
-        [ledMs - roundMs, at(round, (who) => text(`the wait for a slot at ${who.en}`, `在${who.zh}处等待槽位`))],
-        [
-          restMs,
-          at(whole, (who) => text(`the way from ${who.en} to the leader and back`, `${who.zh}与领导者之间的往返`)),
-        ],
+        [ledMs - roundMs, at(round, (who) => text('the wait for a slot at {who}', { who }))],
+        [restMs, at(whole, (who) => text('the way from {who} to the leader and back', { who }))],
       );
   }
   const [[ms, told]] = parts.sort((a, b) => b[0] - a[0]) as [[number, Text]];
-  if (round === undefined && ms < whole.ms / 2) return text('a step that is no longer known', '某个已无从得知的步骤');
-  return text(`${told.en}: ${msText(ms)}`, `${told.zh}：${msText(ms)}`);
+  if (round === undefined && ms < whole.ms / 2) return text('a step that is no longer known');
+  return text('{told}: {duration}', { told, duration: msText(ms) });
 }

@@ -3,14 +3,15 @@ import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import { showName } from '../../../../shared/ops/text.ts';
 import { deedOf } from '../../../../shared/ops/trace/words.ts';
-import { ROLES_ZH, sentence, text } from '../../../../shared/ops/language.ts';
+import { roleName, sentence, verbatim } from '../../../../shared/ops/language.ts';
 import { plainTextOf } from '../../api/characters.ts';
 import type { Notice } from '../../api/proposals.ts';
 import type { Health, Role, Text } from '../../api/protocol.ts';
 import { PREVIEW_BYTES, keyText } from '../store/bytes.ts';
+import { text } from '../language.ts';
 
 /** A client opens a session before its first proposal, and that takes a slot of its own. */
-export const OPENS_SESSION = text('a client opens its session', '客户端打开会话');
+export const OPENS_SESSION = text('a client opens its session');
 
 /** No client reports steps. */
 export function roleOf({ role }: TraceMember): Role {
@@ -21,22 +22,21 @@ export function sameMember(a: TraceMember, b: TraceMember): boolean {
   return a.role === b.role && a.id === b.id;
 }
 
-export function memberNameOf({ role, id }: TraceMember): Text {
-  return id === 0 ? text(`the ${role}s`, `各${ROLES_ZH[role]}`) : text(`${role} ${id}`, `${ROLES_ZH[role]} ${id} `);
+export function memberNameOf(member: TraceMember): Text {
+  const role = roleName(member.role);
+  return member.id === 0 ? text('the {role}s', { role }) : text('{role} {id}', { role, id: member.id });
 }
 
 export function logNameOf(log: string): Text {
-  if (!isStoreLog(log)) return text(showName(log));
+  if (!isStoreLog(log)) return verbatim(showName(log));
   const number = log.slice(STORE_LOG_PREFIX.length);
-  return number === String(DEFAULT_STORE.number)
-    ? text('the store', '存储')
-    : text(`store ${number}`, `存储 ${number}`);
+  return number === String(DEFAULT_STORE.number) ? text('the store') : text('store {number}', { number });
 }
 
 /** `log orders`, `the store` */
 export function placeOf(log: string): Text {
-  const { en, zh } = logNameOf(log);
-  return isStoreLog(log) ? text(en, zh) : text(`log ${en}`, `日志 ${zh} `);
+  const name = logNameOf(log);
+  return isStoreLog(log) ? name : text('log {name}', { name });
 }
 
 /** `17` or `17–20` */
@@ -46,13 +46,13 @@ export function rangeText(first: number, last: number): string {
 
 export function valueText(value: Uint8Array): Text {
   const escaped = keyText(value.subarray(0, PREVIEW_BYTES));
-  return text(`“${plainTextOf(escaped) ?? escaped}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
+  return verbatim(`“${plainTextOf(escaped) ?? escaped}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
 }
 
 /** A sentence that a quote follows. The Chinese page has a button in its place. */
-export function beforeQuote(en: string, zh: string): Text {
-  const whole = sentence(en, zh);
-  return text(whole.en.replace(/\.$/, ':'), whole.zh);
+export function beforeQuote(clause: Text): Text {
+  const whole = sentence(clause);
+  return { ...whole, en: whole.en.replace(/\.$/, ':') };
 }
 
 type News = Pick<Notice, 'health' | 'told' | 'quote'>;
@@ -60,33 +60,27 @@ type News = Pick<Notice, 'health' | 'told' | 'quote'>;
 /** For an event that people want to hear of, whatever proposal it belongs to. */
 export function noticeOf(event: Traced): News | undefined {
   const say = (health: Health, words: (log: Text) => Text, quote?: string): News => {
-    const [who, { en, zh }] = [memberNameOf(event.member), words(placeOf(event.log))];
-    return { health, told: (quote ? beforeQuote : sentence)(`${who.en} ${en}`, `${who.zh}${zh}`), quote };
+    const [who, action] = [memberNameOf(event.member), words(placeOf(event.log))];
+    return { health, told: (quote ? beforeQuote : sentence)(text('{who} {action}', { who, action })), quote };
   };
   const { why, word } = event;
   switch (event.kind) {
     case 'campaign':
-      return say('unknown', (log) => text(`campaigns for ${log.en}`, `竞选${log.zh}的领导者`), why);
+      return say('unknown', (log) => text('campaigns for {log}', { log }), why);
     case 'leader':
-      if (word === 'taken') return say('good', (log) => text(`leads ${log.en} now`, `现在领导${log.zh}`));
-      return say(
-        word === 'lost' ? 'warn' : 'unknown',
-        (log) => text(`no longer leads ${log.en}`, `不再领导${log.zh}`),
-        why,
-      );
+      if (word === 'taken') return say('good', (log) => text('leads {log} now', { log }));
+      return say(word === 'lost' ? 'warn' : 'unknown', (log) => text('no longer leads {log}', { log }), why);
     case 'rejected': {
-      const { en, zh } = deedOf('reject', event);
-      return say('warn', (log) => text(`${en} (${log.en})`, `${zh}（${log.zh}）`));
+      const rejection = deedOf('reject', event);
+      return say('warn', (log) => text('{rejection} ({log})', { rejection, log }));
     }
     case 'collision':
-      return say('warn', (log) =>
-        text(`sees a collision of fast proposals in ${log.en}`, `发现${log.zh}中的快速提案发生冲突`),
-      );
+      return say('warn', (log) => text('sees a collision of fast proposals in {log}', { log }));
     case 'quorum':
       if (word === 'reached') return undefined;
-      return say('warn', (log) => text(`gets no quorum for ${log.en}`, `在${log.zh}中未得到法定人数`), word);
+      return say('warn', (log) => text('gets no quorum for {log}', { log }), word);
     case 'pause':
-      return say('warn', () => text(`stood still for ${why}`, `停顿了 ${why}`));
+      return say('warn', () => text('stood still for {why}', { why }));
     default:
       return undefined;
   }
