@@ -1,4 +1,4 @@
-/** The settings of the console, and what they mean for its server. */
+/** Declares the console's settings, and converts them to the options of its server. */
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
@@ -93,7 +93,10 @@ export const consoleSettings = each.superRefine((config, context) => {
 
 type Config = z.output<typeof consoleSettings>;
 
-/** The views find and call the cluster by variables, as synodctl does. */
+/**
+ * Settings that are passed on as environment variables, because the code that finds and calls the cluster is shared
+ * with synodctl and reads them from there.
+ */
 const FOR_VIEWS = [
   'endpoints',
   'port.base',
@@ -106,20 +109,21 @@ const FOR_VIEWS = [
   'password',
 ] as const;
 
-/** Throws FAILED_PRECONDITION if the file of the token cannot be used. */
+/** Builds the server's options. Throws FAILED_PRECONDITION if the token file is unreadable or invalid. */
 export function optionsOf(
   { config, shown }: Pick<Configured<Config>, 'config' | 'shown'>,
   variables: Setting['env'],
 ): Omit<ConsoleOptions, 'page' | 'log'> {
   const env = { ...variables, ...Object.fromEntries(FOR_VIEWS.map((key) => [envOf(key), config[key]?.toString()])) };
   const isFlag = (key: keyof Config): boolean => shown[key]?.includes('(--') === true;
-  // As with synodctl, the flag --port-base wins over the variable of the endpoints.
+  // As in synodctl, the flag --port-base overrides the variable SYNOD_ENDPOINTS.
   if (isFlag('port.base') && !isFlag('endpoints')) env['SYNOD_ENDPOINTS'] = undefined;
-  // Otherwise the view of the store could change another cluster than the one that the page names.
+  // When a flag selects the cluster, ignore SYNOD_ENDPOINT. Otherwise the Store view could write to a different cluster
+  // than the one that the page names.
   if ((isFlag('port.base') || isFlag('endpoints')) && !isFlag('endpoint')) env['SYNOD_ENDPOINT'] = undefined;
   const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
   const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };
-  // A recording is often opened beside the console of a running cluster.
+  // A recording gets a free port, because a running cluster's console often has the usual one.
   const usualPort = config.recording === undefined ? config['port.base'] + CONSOLE_PORT : 0;
   return {
     ...(config.listen ?? { host: HOST, port: usualPort }),

@@ -1,4 +1,4 @@
-/** The console as a program: `synod console --help`. */
+/** The entry point of `synod console`. */
 import { spawn } from 'node:child_process';
 import { packageFile } from '../../shared/process/package-files.ts';
 import { messageOf } from '../../shared/base/errors.ts';
@@ -11,7 +11,7 @@ import { startConsole } from './server/console.ts';
 import { supervisorOf } from './supervisor.ts';
 
 const SUMMARY = 'serves a web page that shows what a cluster decides, and why.';
-/** Written by the build, beside this file. */
+/** The directory of the bundled page, which the build writes next to this file. */
 const PAGE = packageFile('dist/services/console/static');
 
 runMain(async () => {
@@ -20,7 +20,7 @@ runMain(async () => {
   const log = createLogger({ role: 'console', id: 1, level: config['log.level'] });
   const lifecycle = new Lifecycle({ log, graceMs: config['stop.grace'] });
   lifecycle.install();
-  // The console keeps nothing that a forgotten promise could leave half done.
+  // Log unhandled rejections instead of exiting: the console has no state that one could leave half updated.
   process.removeAllListeners('unhandledRejection').on('unhandledRejection', (error) => {
     log.error({ stack: error instanceof Error ? error.stack : messageOf(error) }, 'a rejection that nobody caught');
   });
@@ -30,7 +30,7 @@ runMain(async () => {
   const options = optionsOf(configured, process.env);
   const running = await startConsole({ ...options, page: PAGE, log, processes: supervisor?.processes });
   lifecycle.onStop('console', running.close);
-  // The output of a supervised console is a log file, where the token does not belong.
+  // Under `npm start`, stdout goes to a log file. The URL contains the token, so send it to the supervisor instead.
   if (supervisor === undefined) standardOutput().write(`The console is at ${running.signInUrl}\n`);
   else supervisor.announce(running.signInUrl);
   if (config.open) openBrowser(running.signInUrl);

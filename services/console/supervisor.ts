@@ -1,6 +1,7 @@
 /**
- * The channel between a console and the `npm start` that runs it (services/local/console.ts). The console is a process of its own, so that
- * nothing in it can take the cluster down; but only the parent of the members can stop them and bring them back.
+ * The IPC channel between the console and the `npm start` process that launched it (services/local/console.ts). The
+ * console runs as a separate process so that its bugs cannot take the cluster down. It therefore has to ask the
+ * members' parent to pause, kill or restart them.
  */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Code, Outcome } from '../../shared/base/errors.ts';
@@ -15,7 +16,10 @@ export interface Order {
   readonly id: number;
 }
 
-/** A call without an order only asks who is hurt. */
+/**
+ * A message to the supervisor: the console's URL, or a numbered call. A call without an `order` only asks which members
+ * are paused or killed.
+ */
 export type FromConsole = { readonly url: string } | { readonly call: number; readonly order?: Order | undefined };
 
 export interface FromSupervisor {
@@ -29,7 +33,7 @@ export interface Supervisor {
   readonly announce: (url: string) => void;
 }
 
-/** Undefined unless `npm start` runs this process. */
+/** Connects to the supervisor. Returns undefined unless `npm start` launched this process. */
 export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
   if (self.send === undefined || self.env['SYNOD_SUPERVISED'] !== '1') return undefined;
   const waiting = new Map<number, (answer: FromSupervisor) => void>();

@@ -1,32 +1,40 @@
-/** Which characters of a key or a value a reader cannot see, and how the API escapes them in a key. */
+/** Defines which characters of a key or value are invisible to a reader, and how the API escapes them in keys. */
 
-/** Joiners and direction marks shape Persian words and emoji, and tags make flags. After ASCII they would only hide a difference. */
+/**
+ * Invisible characters that legitimately shape text: joiners and direction marks in Persian words and emoji, and tag
+ * characters in flags. After an ASCII character they could only hide a difference, so they are not exempt there.
+ */
 const SHAPING = String.raw`(?<=[^\0-\x7f])[\u061c\u200c-\u200f]|(?<=\u{1f3f4}[\u{e0020}-\u{e007f}]{0,7})[\u{e0020}-\u{e007f}]`;
 
-/** One character that is invisible, or turns a line round. A source, for regular expressions with the flag `u`. */
+/**
+ * Regular expression source (needs the `u` flag) for one character that is invisible or reverses the text direction.
+ */
 export const INVISIBLE = String.raw`(?!${SHAPING})[\p{Cc}\p{Cf}\u2028\u2029]`;
 
 const INVISIBLE_RUN = new RegExp(String.raw`((?:(?![\t\n]|\r\n)${INVISIBLE})+)`, 'u');
 
-/** Text and runs of invisible characters in turn, beginning with text. Tabs and line ends are text. */
+/**
+ * Splits text into alternating parts: visible text at even indexes, runs of invisible characters at odd ones. Tabs and
+ * line ends count as visible.
+ */
 export function splitAtInvisible(text: string): string[] {
   return text.split(INVISIBLE_RUN);
 }
 
-/** Whether it has line ends, each of them is CRLF, and no carriage return stands alone. */
+/** Whether the text has at least one line end, all of its line ends are CRLF, and it has no lone carriage return. */
 export function isCrlf(text: string): boolean {
   return text.includes('\r\n') && !/\r(?!\n)|(?<!\r)\n/.test(text);
 }
 
-/** One escape in a key of the API, as a group: `\\` for a backslash, or `\xNN` for a byte. */
+/** Captures one escape sequence in a key as the API writes it: `\\` for a backslash, or `\xNN` for a byte. */
 export const KEY_ESCAPE = /(\\\\|\\x[0-9a-fA-F]{2})/;
 
-/** The key of the API that has exactly these characters. */
+/** Converts literal text to the API's form of a key, by escaping backslashes. */
 export function escapeKey(text: string): string {
   return text.replaceAll('\\', '\\\\');
 }
 
-/** A key of the API as literal text and runs of `\xNN` in turn, beginning with text. */
+/** Splits an escaped key into alternating parts: literal text at even indexes, runs of `\xNN` escapes at odd ones. */
 export function splitAtBytes(key: string): string[] {
   const parts = [''];
   for (const [at, piece] of key.split(KEY_ESCAPE).entries()) {

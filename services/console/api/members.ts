@@ -1,45 +1,57 @@
-/** The view "members". Acceptors are named by their ids, sizes are bytes, times are milliseconds. */
+/**
+ * Request and response types of the Members view. Acceptors are identified by id, sizes are in bytes, and times in
+ * milliseconds.
+ */
 import type { Some, Trouble, Verdict } from './overview.ts';
 import type { Act, Feed, Health, Nothing, Query, Role, Text, Told } from './protocol.ts';
 
 export interface Seat {
   readonly id: number;
-  /** `full`: it promises, and takes no new votes. `pretended`: lost only in a what-if. */
+  /**
+   * `full`: the acceptor has no room, so it still makes promises but takes no new votes. `pretended`: the user has
+   * marked it as lost in a what-if.
+   */
   readonly state: 'up' | 'full' | 'out' | 'pretended';
-  /** Only in a weighted system. */
+  /** The acceptor's weight. Set only in a weighted quorum system. */
   readonly weight: number | undefined;
 }
 
 export interface Phase {
   readonly phase: 'phase1' | 'phase2' | 'fast';
-  /** Who makes a quorum: `any 2 of 3`. */
+  /** The quorum rule in words, such as `any 2 of 3`. */
   readonly rule: Text;
   readonly verdict: Told;
-  /** The smallest quorums, each with those that it lacks. A sample: `more` are left out. */
+  /**
+   * A sample of the minimal quorums, each with the ids of its unavailable acceptors (`lacks`). `more` counts the
+   * quorums that are left out.
+   */
   readonly quorums: readonly { readonly ids: readonly number[]; readonly lacks: readonly number[] }[];
   readonly more: number;
 }
 
-/** The quorums, given who is out. */
+/** Which quorums can still be formed, given the acceptors that are unavailable. */
 export interface Quorums {
   readonly seats: readonly Seat[];
-  /** Only in a grid, which is filled row by row. */
+  /** The number of columns of a grid quorum system, whose acceptors fill it row by row. Undefined for other systems. */
   readonly columns: number | undefined;
   readonly phases: readonly Phase[];
   readonly verdict: Told;
 }
 
-/** All ways to lose `count` further acceptors. */
+/** What happens for each combination of `count` further acceptors that could fail. */
 export interface Losses {
   readonly count: number;
   readonly verdict: Told;
-  /** good: all goes on. warn: leaders go on, and none can be elected. bad: nothing can be chosen. A sample: `more` are left out. */
+  /**
+   * A sample of the combinations; `more` counts those that are left out. Health `good`: the cluster keeps working.
+   * `warn`: current leaders keep working, but no new one can be elected. `bad`: no value can be chosen.
+   */
   readonly ways: readonly { readonly ids: readonly number[]; readonly health: Health }[];
   readonly more: number;
 }
 
 export interface Certificate {
-  /** Its URI, or its subject. */
+  /** The certificate's owner: its URI name if it has one, otherwise its subject. */
   readonly of: string;
   readonly issuer: string;
   readonly untilMs: number;
@@ -53,22 +65,27 @@ export interface QueueRow {
   readonly refused: number;
 }
 
-/** What is undefined does not apply to its role, or was not reported. */
+/**
+ * One row of the member tables. A field is undefined if it does not apply to the role, or the member did not report it.
+ */
 export interface MemberRow {
-  /** As in the address of the page: `acceptor-2`. */
+  /** The member's name in page URLs, such as `acceptor-2`. */
   readonly name: string;
   readonly role: Role;
   readonly id: number;
   readonly address: string;
-  /** Its name in DNS, with the port. Unlike `address`, it outlasts a restart of its pod. */
+  /** The member's DNS name and port. Unlike `address`, it stays the same when the member's pod restarts. */
   readonly lasting?: string | undefined;
-  /** As in the overview, except for standbys. */
+  /** The same state that the overview shows. Standbys, which the overview omits, get their own. */
   readonly state: Told;
-  /** In English, as the member says them. */
+  /** The member's own messages, in English: why it is not ready, and which logs it has stopped. */
   readonly notes: readonly string[];
-  /** Those that were injected; in English. */
+  /** Descriptions of the faults injected into this member, in English. */
   readonly faults: readonly string[];
-  /** `lost`: it runs under a member's id on another disk. `unlisted`: it is new, or was removed. */
+  /**
+   * Set for a process that runs but is not a member. `lost`: it has a member's id but a different disk. `unlisted`: it
+   * is new, or was removed.
+   */
   readonly standby?: 'lost' | 'unlisted' | undefined;
   readonly version?: string | undefined;
   readonly uptimeMs?: number | undefined;
@@ -77,13 +94,16 @@ export interface MemberRow {
   readonly journal?:
     | { readonly bytes: number; readonly bytesMax: number; readonly health: Health; readonly keptBecause: string }
     | undefined;
-  /** How long a sync of its journal takes. */
+  /** How long an fsync of the acceptor's journal takes. */
   readonly syncMs?: number | undefined;
   readonly storeBytes?: number | undefined;
-  /** Of what was chosen some seconds ago. `log`: where it lacks most. */
+  /**
+   * How many slots the learner lacks of those that were chosen a few seconds ago. `log` is the log in which it lacks
+   * the most.
+   */
   readonly lag?: { readonly slots: number; readonly log: string; readonly waitsFor: string } | undefined;
   readonly leads?: number | undefined;
-  /** The fullest one, unless all are empty. */
+  /** The member's fullest queue. Undefined if all queues are empty. */
   readonly queue?: QueueRow | undefined;
   readonly certificate?: Certificate | undefined;
 }
@@ -104,14 +124,16 @@ export interface PastConfiguration {
   readonly acceptors: readonly number[];
   readonly quorum: string;
   readonly change: Text;
-  /** Empty, and `atMs` 0, in the first. */
+  /** Who made the change. In the first configuration it is empty, and `atMs` is 0. */
   readonly by: string;
   readonly atMs: number;
 }
 
-/** How far the last change has come. */
+/** The progress of the latest configuration change. */
 export interface ChangeProgress {
-  /** `unknown`: all acceptors that answer have finished it, but they are too few to tell. */
+  /**
+   * `unknown`: all reachable acceptors have finished the change, but too few are reachable to be sure that it is done.
+   */
   readonly stage: 'agreed' | 'closed' | 'done' | 'unknown';
   readonly verdict: Told;
   readonly members: readonly {
@@ -124,29 +146,34 @@ export interface ChangeProgress {
 }
 
 export interface Members {
-  /** This and the problems are those of the overview. */
+  /** `verdict` and `problems` are the same as in the overview. */
   readonly verdict: Verdict;
   readonly problems: Some<Trouble>;
-  /** What else an operator should know first. */
+  /** Further notes for the operator, such as a change in progress or expiring certificates. */
   readonly remarks: readonly Told[];
-  /** Undefined: the members that answer do not report the quorum system. */
+  /** Undefined if the reachable members do not report a quorum system. */
   readonly quorums: Quorums | undefined;
   readonly losses: readonly Losses[];
-  /** Settings that are safe for these acceptors. */
+  /** Values of the quorum setting that are safe for the current acceptors. */
   readonly systems: readonly string[];
-  /** The newest first; empty where no acceptor reports one. */
+  /** Past and current configurations, newest first. Empty if no acceptor reports any. */
   readonly history: readonly PastConfiguration[];
   readonly progress: ChangeProgress | undefined;
   readonly members: readonly MemberRow[];
   readonly hasTls: boolean;
-  /** All stores, then the first logs by name, and Synod's own logs last. */
+  /**
+   * The leader of each log: all stores first, then the first few other logs by name, and Synod's internal logs last.
+   */
   readonly leaders: Some<{
     readonly log: string;
     readonly store: string | undefined;
     readonly leader: number;
     readonly canMove: boolean;
   }>;
-  /** If the cluster has more logs: leaders and lag are known for so many, the first by name. */
+  /**
+   * Set if the cluster has more logs than the console asks about. Leaders and lag then cover only this many logs, the
+   * first by name.
+   */
   readonly logsMax: number | undefined;
 }
 
@@ -155,11 +182,11 @@ export type Verb = (typeof VERBS)[number];
 
 export interface ChangeWish {
   readonly verb: Verb;
-  /** Needed unless the verb is `quorum`. */
+  /** The acceptor's id. Required unless the verb is `quorum`. */
   readonly id?: number | undefined;
-  /** Only to add or to replace. */
+  /** The acceptor's address. Allowed only with `add` and `replace`. */
   readonly address?: string | undefined;
-  /** Default: the quorum system stays. */
+  /** The new quorum system. Default: keep the current one. */
   readonly quorum?: string | undefined;
 }
 
@@ -167,7 +194,10 @@ export interface Side {
   readonly number: number;
   readonly acceptors: readonly number[];
   readonly quorum: string;
-  /** With all acceptors, and with those that can vote now. */
+  /**
+   * How many losses the configuration survives: `survives` with all acceptors up, `survivesNow` with only those that
+   * can vote now.
+   */
   readonly survives: Told;
   readonly survivesNow: Told;
 }
@@ -175,11 +205,14 @@ export interface Side {
 export interface Preview {
   readonly changes: readonly Text[];
   readonly risks: readonly Told[];
-  /** The same with synodctl. */
+  /** The synodctl command that makes the same change. */
   readonly command: string;
 }
 
-/** The ids of the two configurations of a preview, and the kinds of its risks. Without `risks`, a change is made in spite of any. */
+/**
+ * Identifies what the user previewed: the ids of the current and the proposed configuration, and the kinds of risk
+ * shown. If `risks` is omitted, the change is made whatever its risks are.
+ */
 export interface Previewed {
   readonly present: string;
   readonly successor: string;
@@ -198,23 +231,31 @@ export interface MoveWish {
 }
 
 export interface MovePreview extends Preview {
-  /** The leader (0: none) and the number of the configuration. */
+  /** The state that the user previewed: the current leader's id (0 if there is none) and the configuration number. */
   readonly previewed: { readonly from: number; readonly number: number };
 }
 
 export interface MembersApi {
   readonly 'members.all': Feed<Nothing, Members>;
-  /** Null: there is no such member. `at`: the address of a standby, which may run under the id of a member. */
+  /**
+   * Yields null if there is no such member. `at` selects a standby by its address, because a standby may have the same
+   * id as a member.
+   */
   readonly 'members.one': Feed<{ readonly name: string; readonly at?: string | undefined }, MemberDetail | null>;
   readonly 'members.whatIf': Query<{ readonly lost: readonly number[] }, Quorums>;
-  /** Changes nothing. It is an act all the same: it uses the operator's credentials, and an acceptor calls the new one's address with its own. */
+  /**
+   * A preview changes nothing, but still needs the `operate` right: it uses the operator's credentials, and makes an
+   * acceptor connect to the given address with that acceptor's credentials.
+   */
   readonly 'members.preview': Act<ChangeWish, ChangePreview>;
-  /** Answered once the change is agreed. ABORTED, outcome none, if it is no longer what was previewed. */
+  /**
+   * Responds once the change is agreed. Fails with ABORTED, outcome none, if the change now differs from its preview.
+   */
   readonly 'members.change': Act<
     { readonly wish: ChangeWish; readonly previewed: Previewed },
     { readonly number: number }
   >;
   readonly 'members.previewMove': Query<MoveWish, MovePreview>;
-  /** ABORTED, outcome none, if the leader or the configuration is no longer what was previewed. */
+  /** Fails with ABORTED, outcome none, if the leader or the configuration has changed since the preview. */
   readonly 'members.move': Act<MoveWish & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;
 }

@@ -1,4 +1,7 @@
-/** The overview: whether clients can read and write, and which member has a problem. Times named `…AtMs` or `sinceMs` are milliseconds since 1970. */
+/**
+ * Types of the Overview, which shows whether clients can read and write, and which member has a problem. Fields named
+ * `…AtMs` or `sinceMs` are Unix times in milliseconds.
+ */
 import type { Feed, Health, Role, Text } from './protocol.ts';
 
 export interface Who {
@@ -6,87 +9,90 @@ export interface Who {
   readonly id: number;
 }
 
-/** `acceptor-2`, as addresses name a member. */
+/** Formats a member's name for URLs and map keys, such as `acceptor-2`. */
 export function keyOf({ role, id }: Who): string {
   return `${role}-${id}`;
 }
 
 export interface Verdict {
   readonly health: Health;
-  /** Null: the members that answer do not report it, or some have not answered yet. */
+  /**
+   * Whether the cluster can choose values. Null if the reachable members do not report it, or some have not responded
+   * yet.
+   */
   readonly canDecide: boolean | null;
   readonly title: Text;
   readonly why: Text;
 }
 
-/** Since when something lasts. */
+/** When a condition began. */
 export interface Since {
   readonly sinceMs: number;
-  /** It was so already when the console began to look. */
+  /** True if the condition already held when the console started polling, so it may be older than `sinceMs`. */
   readonly orEarlier: boolean;
 }
 
 export interface Trouble extends Since {
-  /** The same for as long as the trouble lasts. */
+  /** An identifier that stays the same while the problem lasts. */
   readonly key: string;
-  /** The code of its reason: see `Problem` in shared/ops/diagnosis/findings.ts. */
+  /** The reason code: see `Problem` in shared/ops/diagnosis/findings.ts. */
   readonly kind: string;
   readonly health: 'warn' | 'bad';
-  /** The member to look at, if one is to blame. */
+  /** The member that causes the problem, if a single one does. */
   readonly member?: Who | undefined;
   readonly log?: string | undefined;
-  /** Two or three words. */
+  /** Two or three words for a badge. */
   readonly label: Text;
-  /** Names the member. */
+  /** A clause that states the problem and names the member. */
   readonly title: Text;
-  /** What the member or the system said itself. May be empty. */
+  /** The original error message from the member or the operating system. May be empty. */
   readonly quote: string;
   readonly detail: Text;
 }
 
 export interface MemberState extends Who {
   readonly health: Health;
-  /** One or two words: `ready`, `down`, `slow disk`. */
+  /** The state in one or two words: `ready`, `down`, `slow disk`. */
   readonly word: Text;
-  /** One figure: logs led, time of a sync, slots behind. */
+  /** The key figure for the role: the number of logs led, the fsync time, or the lag in slots. */
   readonly fact: Text;
-  /** An acceptor that can vote now. */
+  /** True for an acceptor that can vote now. */
   readonly counts: boolean;
 }
 
 export interface Quorum {
   readonly health: Health;
   readonly acceptors: number;
-  /** Those that can vote now. While the health is `unknown`, there may be more. */
+  /** The number of acceptors that can vote now. While `health` is `unknown`, the true number may be higher. */
   readonly voting: number;
-  /** The fewest votes that choose a value. Null: not known, or it matters whose they are. */
+  /** The number of votes needed to choose a value. Null if it is unknown, or depends on which acceptors vote. */
   readonly needed: number | null;
   readonly words: Text;
 }
 
-/** One direction between two members that talk to each other. */
+/** The state of one direction of the link between two members. */
 export interface Hearing {
   readonly from: Who;
   readonly to: Who;
-  /** `unknown`: `to` does not say. */
+  /** Whether `to` receives messages from `from`. `unknown`: `to` has not reported it. */
   readonly state: 'heard' | 'slow' | 'unheard' | 'unknown';
-  /** There and back, in milliseconds, where it is measured. */
+  /** The round-trip time, on links where it is measured. */
   readonly roundTripMs?: number | undefined;
-  /** Since when it is unheard. */
+  /** The time since which no message has arrived. */
   readonly sinceMs?: number;
 }
 
 export interface LogLine {
   readonly log: string;
-  /** The name of the store whose log it is. */
+  /** The store's name, if this is a store's log. */
   readonly store?: string | undefined;
   readonly health: Health;
-  /** The id of a proposer. */
+  /** The id of the proposer that leads the log. */
   readonly leader: number | null;
-  /** Stands in for a leader, or says more of it. */
+  /** Shown instead of a leader (`no quorum`), or next to it (`took over from proposer 2`). */
   readonly note: Text;
   readonly ballot: string | null;
-  /** Slots that are chosen. */
+  /** The number of chosen slots. */
   readonly chosen: number;
 }
 
@@ -102,18 +108,18 @@ export interface Wait extends Since {
 
 export interface Backup {
   readonly health: Health;
-  /** What is wrong with it. `quote` has the words of `synod backup`, and may be empty. */
+  /** Problems with the backup. `quote` is the error that `synod backup` reported, and may be empty. */
   readonly problems: readonly { readonly title: Text; readonly quote: string; readonly isWarning: boolean }[];
-  /** Its folder or URL. Empty if a backup is expected, and none has reported. */
+  /** The backup's directory or URL. Empty if a backup is expected but none has reported. */
   readonly target: string;
-  /** Of the newest point that can be restored, if `spans` has one. */
+  /** The age of the newest restorable point. Meaningful only if `spans` is not empty. */
   readonly ageMs: number;
   readonly bytes: number;
-  /** Every moment within one can be restored. The newest first. */
+  /** The time ranges in which any point can be restored, newest first. */
   readonly spans: Some<{ readonly fromMs: number; readonly toMs: number }>;
 }
 
-/** A figure is null while no learner that answers has loaded the store. */
+/** One row of the table of stores. The nullable figures are null until a reachable learner has loaded the store. */
 export interface StoreLine {
   readonly name: string;
   readonly group: string;
@@ -128,7 +134,7 @@ export interface StoreLine {
   readonly refusedPerSecond: number;
 }
 
-/** The first of a list, and how many there are. */
+/** The first items of a list, and the length of the whole list. */
 export interface Some<T> {
   readonly shown: readonly T[];
   readonly total: number;
@@ -137,25 +143,28 @@ export interface Some<T> {
 export interface Overview {
   readonly atMs: number;
   readonly verdict: Verdict;
-  /** The worst first. */
+  /** Sorted by severity, worst first. */
   readonly troubles: Some<Trouble>;
-  /** Proposers, acceptors, learners, each by id. */
+  /** Sorted by role (proposers, acceptors, learners), then by id. */
   readonly members: readonly MemberState[];
   readonly quorum: Quorum;
   readonly hearings: readonly Hearing[];
   readonly logs: Some<LogLine>;
   readonly waits: Some<Wait>;
-  /** Those with a problem come first. A recording has none. */
+  /** Stores with a problem come first. Undefined for a recording. */
   readonly stores?: Some<StoreLine>;
-  /** Only learners know of stores and of the backup. A recording does not say. */
+  /** Whether any learner responds; only learners know about stores and the backup. Undefined for a recording. */
   readonly hasLearner?: boolean;
-  /** Undefined: no learner that answers knows of one. */
+  /** Undefined if no reachable learner knows of a backup. */
   readonly backup?: Backup | undefined;
-  /** Of a recording: its first and its last event. */
+  /** The times of a recording's first and last event. Undefined for a live cluster. */
   readonly span?: { readonly firstAtMs: number; readonly lastAtMs: number };
 }
 
 export interface OverviewApi {
-  /** Live, each look is sent whole, since its time differs. `at`: only for a recording, in milliseconds after its first event. Default: its end. */
+  /**
+   * For a live cluster, every poll sends a complete overview, because its timestamp differs. For a recording, `at`
+   * selects the moment in milliseconds after the first event (default: the end).
+   */
   readonly overview: Feed<{ readonly at?: number | undefined }, Overview>;
 }

@@ -1,20 +1,25 @@
-/** "Try to break it": faults by hand, a probe that shows what comes of them, and the guided tours. */
+/**
+ * Types of the "Try to break it" view: manual fault injection, a probe that proposes values to show the effect, and
+ * guided tours.
+ */
 import type { Overview, Who } from './overview.ts';
 import type { Act, Feed, Nothing, Query, Text, Told } from './protocol.ts';
 
-/** Faults of the console end by themselves after this time, and so does a tour that waits for its reader. */
+/**
+ * Faults injected by the console expire after this many minutes. A tour that waits this long for the user also ends.
+ */
 export const FAULT_MINUTES = 5;
-/** How late the messages of a delayed member are. */
+/** The delay that a `delay` fault adds to a member's messages. */
 export const DELAY_MS = 300;
 export const PROBE_LOG = 'console-probe';
-/** Learners keep this many slots of it. */
+/** The number of slots of the probe's log that learners retain. */
 export const PROBE_SLOTS = 1_000;
-/** The number of beats that are kept. */
+/** The number of probe samples (`Beat`) that are kept. */
 export const BEATS_MAX = 60;
 
 export const MEMBER_HURTS = ['isolate', 'delay', 'pause', 'kill'] as const;
 export type MemberHurt = (typeof MEMBER_HURTS)[number];
-/** `one-way`: only messages from `member` to `to` are lost. */
+/** `cut` drops messages in both directions, `one-way` only those from `member` to `to`. */
 export const LINK_HURTS = ['cut', 'one-way'] as const;
 
 export type Hurt =
@@ -22,60 +27,63 @@ export type Hurt =
   | { readonly kind: (typeof LINK_HURTS)[number]; readonly member: Who; readonly to: Who };
 
 export interface FaultLine {
-  /** What `play.heal` takes. */
+  /** The id to pass to `play.heal`. */
   readonly id: string;
-  /** Null: somebody else injected it, with synodctl or in a tour. */
+  /** Null if the fault was not injected from the playground, but with synodctl or by a tour. */
   readonly hurt: Hurt | null;
   readonly text: Text;
-  /** Without a `hurt`: what it does, in English. */
+  /** An English description of the fault. Set only if `hurt` is null. */
   readonly quote?: string;
-  /** The directions of a link that it cuts. */
+  /** The link directions that this fault cuts. */
   readonly cuts: readonly { readonly from: Who; readonly to: Who }[];
-  /** Null: it has no end. */
+  /** Null if the fault does not expire. */
   readonly secondsLeft: number | null;
 }
 
-/** The probe in one second. One value is proposed at a time, so a value that is stuck has many beats. */
+/**
+ * One sample of the probe, taken about once a second. The probe proposes one value at a time, so a stuck value appears
+ * in many samples.
+ */
 export interface Beat {
   readonly atMs: number;
-  /** Counted from 1. */
+  /** The sequence number of the proposed value, starting at 1. */
   readonly value: number;
-  /** Null: not chosen yet. */
+  /** The slot in which the value was chosen, or null if it is not chosen yet. */
   readonly slot: number | null;
-  /** The ids of the acceptors that are known to have voted for it. */
+  /** The ids of the acceptors that are known to have voted for the value. */
   readonly voters: readonly number[];
-  /** Since it was proposed. */
+  /** The time since the value was proposed. */
   readonly waitedMs: number;
 }
 
-/** The steps of the first task: lose an acceptor, lose the quorum, heal. */
+/** The steps of the introductory task: cut off one acceptor, lose the quorum, heal the cluster. */
 export const TASK_STEPS = ['spare', 'stop', 'heal', 'done'] as const;
 export type TaskStep = (typeof TASK_STEPS)[number];
 
 export interface Playground {
-  /** It comes with this feed, because a browser has few connections for all its windows. */
+  /** The overview is included in this feed to save a connection: a browser shares only a few among all its windows. */
   readonly overview: Overview;
-  /** Why faults cannot be injected here now, if so. */
+  /** Why faults cannot be injected now, or null if they can. */
   readonly refusal: Text | null;
-  /** The tour that is running, if one is. */
+  /** The running tour, if any. */
   readonly tour: TourName | null;
-  /** Members can be paused and killed. */
+  /** Whether members can be paused and killed, which only the console of `npm start` can do. */
   readonly hasProcesses: boolean;
   readonly faults: readonly FaultLine[];
-  /** Faults beyond those. */
+  /** The number of further faults that `faults` leaves out. */
   readonly faultsOmitted: number;
-  /** Names the members whose faults are not known, if any. */
+  /** A sentence that names the unreachable members, whose faults are unknown. Null if there are none. */
   readonly faultsUnknown: Text | null;
-  /** `isAway`: it cannot vote. */
+  /** `isAway` is true for an acceptor that cannot vote. */
   readonly acceptors: readonly { readonly id: number; readonly isAway: boolean }[];
   readonly isProbing: boolean;
-  /** Oldest first. */
+  /** The probe's latest samples, oldest first. */
   readonly beats: readonly Beat[];
   readonly step: TaskStep;
   readonly hint: Text;
-  /** What the last beat means. */
+  /** An explanation of the probe's latest sample. */
   readonly outcome: Told;
-  /** What was done and what came of it, newest first. */
+  /** The history of the user's actions and their effects, newest first. */
   readonly story: readonly (Told & { readonly number: number; readonly atMs: number })[];
 }
 
@@ -85,15 +93,18 @@ export type TourName = (typeof TOURS)[number];
 export interface TourOffer {
   readonly name: TourName;
   readonly about: Text;
-  /** Why this cluster could not show it when it was asked, in English. */
+  /** Why the tour cannot run on this cluster, in English. Null if it can. */
   readonly refusal: string | null;
 }
 
-/** A row of a chart: a message, or without receivers what happened in members. Members are lanes: `p1`, `a3`, `l2`. */
+/**
+ * One row of a message-sequence chart: a message, or a local event if `to` is empty. Members are named by their lanes:
+ * `p1`, `a3`, `l2`.
+ */
 export interface ChartRow {
   readonly from: readonly string[];
   readonly to: readonly string[];
-  /** Lanes that are cut off. */
+  /** The lanes of members that are cut off. */
   readonly shaded: readonly string[];
   readonly text: Text;
   readonly part: 'phase 1' | 'phase 2' | 'learning' | 'refusal' | 'other';
@@ -101,7 +112,7 @@ export interface ChartRow {
 
 export interface TourScene {
   readonly text: Text;
-  /** With `check`: a statement that was held against the members' events. */
+  /** The scene's narration. A line with `check` is a claim that was verified against the members' trace events. */
   readonly lines: readonly {
     readonly text: Text;
     readonly check?: { readonly holds: boolean; readonly because: string };
@@ -112,34 +123,42 @@ export interface TourScene {
 
 export interface Tour {
   readonly name: TourName;
-  /** The last three have an `end`. */
+  /** In the states `done`, `stopped` and `failed`, `end` is set. */
   readonly state: 'playing' | 'waiting' | 'done' | 'stopped' | 'failed';
   readonly title: Text;
   readonly lanes: readonly string[];
   readonly scenes: readonly TourScene[];
-  /** The scene that waits for `tour.next`. */
+  /** The text of the next scene, while the tour waits for `tour.next`. */
   readonly next: Text | null;
-  /** Why it began again. */
+  /** Why the tour was restarted, if it was. */
   readonly note: Told | null;
-  /** How it ended, and whether its faults are healed. */
+  /** How the tour ended, and whether its faults are healed. */
   readonly end: Told | null;
 }
 
 export interface PlayApi {
   readonly play: Feed<Nothing, Playground>;
-  /** Starts the probe, and the first task from its first step. If it runs already, the console's faults are healed. The probe stops when no page has followed `play` for a while. */
+  /**
+   * Starts the probe and resets the introductory task. If the probe is already running, also heals the console's
+   * faults. The probe stops once no page has followed the `play` feed for a while.
+   */
   readonly 'play.start': Act<Nothing, Nothing>;
   /** Stops the probe, and heals the faults that the console injected. */
   readonly 'play.stop': Act<Nothing, Nothing>;
   readonly 'play.hurt': Act<Hurt, Nothing>;
-  /** Without an id: all faults, whoever injected them. Outcome unknown if a member does not answer. */
+  /**
+   * Without an id, heals all faults, whoever injected them. Fails with outcome unknown if a member does not respond.
+   */
   readonly 'play.heal': Act<{ readonly id?: string | undefined }, Nothing>;
   readonly tours: Query<Nothing, readonly TourOffer[]>;
-  /** The tour that runs, or the last one. It stops when no page has followed it for a while. */
+  /** The running tour, or the last one. A tour stops once no page has followed this feed for a while. */
   readonly tour: Feed<Nothing, { readonly tour: Tour | null }>;
   readonly 'tour.start': Act<{ readonly name: TourName }, Nothing>;
-  /** `played`: the number of scenes that the page has seen, so that a second click does nothing. */
+  /**
+   * Plays the next scene. `played` is the number of scenes that the page has seen, so that a double click advances only
+   * once.
+   */
   readonly 'tour.next': Act<{ readonly played: number }, Nothing>;
-  /** Resolves when the tour has its `end`. */
+  /** Responds once the tour has ended. */
   readonly 'tour.stop': Act<Nothing, Nothing>;
 }

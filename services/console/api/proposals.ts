@@ -1,62 +1,72 @@
 import type { Act, Feed, Health, Nothing, Role, Text, Told } from './protocol.ts';
 
-/** `unknown`: its client was told so. */
+/** How a proposal ended. `unknown`: the client got an error that leaves open whether the value is chosen. */
 export const OUTCOMES = ['chosen', 'waiting', 'refused', 'unknown'] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
 export interface Filter {
   readonly log?: string | undefined;
-  /** `acceptor` or `acceptor-2`: only proposals in which it took part, and only its lanes. */
+  /**
+   * A role (`acceptor`) or a member (`acceptor-2`). Selects the proposals in which it took part, and shows only its
+   * lanes.
+   */
   readonly role?: string | undefined;
-  /** A part of a key or of a log's name as literal text, a revision, a slot, or the id of a proposal. `rev 17` is only a revision, and `#17` only a slot. */
+  /**
+   * The search text: a literal part of a key or log name, a revision, a slot, or a proposal id. `rev 17` matches only a
+   * revision, and `#17` only a slot.
+   */
   readonly find?: string | undefined;
   readonly outcome?: Outcome | undefined;
-  /** The slowest first, instead of the newest. */
+  /** Sort slowest first instead of newest first. */
   readonly slowest?: boolean | undefined;
-  /** Also the commands of stores that changed no key. */
+  /** Include store commands that changed no key, such as lease renewals. */
   readonly all?: boolean | undefined;
-  /** The key of the newest row to show. Default: live, and in a recording its end. */
+  /**
+   * The key of the newest row to show. By default, the list follows a live cluster, or shows the end of a recording.
+   */
   readonly at?: string | undefined;
 }
 
-/** A change of a key that the page's user may read. */
+/** One change to a key. Only keys that the page's user may read are listed. */
 export interface Write {
   readonly revision: number;
-  /** As in the view "Store". */
+  /** The key, escaped as in api/store.ts. */
   readonly key: string;
-  /** The key is longer. */
+  /** True if `key` is truncated. */
   readonly isCut: boolean;
-  /** 0: a put. More than 1: so many keys from this one on. */
+  /** The number of keys deleted, starting at `key`. 0 means that the change is a put. */
   readonly deleted: number;
 }
 
-/** One slot, those that a leader sent together, a refusal, or what waits at a proposer. */
+/**
+ * One row of the proposal list: a slot, a batch of slots, a refused proposal, or the proposals waiting at a proposer.
+ */
 export interface Row {
   readonly key: string;
-  /** Milliseconds since 1970. */
+  /** When the first step began, as Unix time in milliseconds. */
   readonly atMs: number;
   readonly log: string;
   readonly logName: Text;
-  /** `17` or `17–20`; empty without a slot. */
+  /** The slot or range of slots: `17`, `17–20`, or empty if there is none. */
   readonly slots: string;
-  /** What was proposed: the beginning of the value, how many proposals, or which revisions. */
+  /** What was proposed: the start of the value, the number of proposals, or a range of revisions. */
   readonly what: Text;
-  /** In a store: its name, and the changes, the newest first. */
+  /** For a store's log: the store's name and the changed keys, newest first. */
   readonly writes: { readonly store: string; readonly list: readonly Write[]; readonly hasMore: boolean } | undefined;
   readonly outcome: Outcome;
   readonly health: Health;
   readonly verdict: Text;
-  /** From its arrival to its answer, on one member's clock. */
+  /** The time from the proposal's arrival to its response, measured on a single member's clock. */
   readonly tookMs: number | undefined;
-  /** The step that took most of that time. */
+  /** The step that took the largest part of `tookMs`. */
   readonly cause: Text | undefined;
-  /** The steps of each role, in milliseconds since the first step. */
+  /** For each role, the times of its steps in milliseconds since the first step. */
   readonly strip: Readonly<Record<Role, readonly number[]>>;
-  /** Its votes, or the leader's steps, are not known. */
+  /** True if the votes or the leader's steps are missing. */
   readonly isPartial: boolean;
 }
 
-/** Stands between rows, for slots whose steps are not known. */
+/** A placeholder between rows for slots whose steps are not known. */
 export interface Gap {
   readonly gap: Text;
 }
@@ -64,15 +74,15 @@ export interface Gap {
 export interface Lane {
   readonly role: Role;
   readonly id: number;
-  /** Why it is empty. */
+  /** Why the lane has no steps, if it has none. */
   readonly remark: Text | undefined;
 }
 
 export interface Step {
-  /** Index of its lane. */
+  /** An index into `Proposal.lanes`. */
   readonly lane: number;
   readonly name: Text;
-  /** What happened, without who did it. */
+  /** What happened, as a phrase without a subject. */
   readonly told: Text;
   /** `goal`: chosen, applied, answered; `trouble`: a refusal or a collision. */
   readonly shape: 'step' | 'disk' | 'goal' | 'trouble';
@@ -80,19 +90,19 @@ export interface Step {
   readonly ms: number;
   /** Milliseconds since the step before in its lane. */
   readonly afterMs: number | undefined;
-  /** Indexes of the steps that sent it a message. Always earlier ones. */
+  /** The indexes of the steps whose messages caused this step. They are always earlier steps. */
   readonly from: readonly number[];
 }
 
 export interface Proposal {
   readonly row: Row;
-  /** What happened to it. */
+  /** A one-sentence summary of what happened to the proposal. */
   readonly sentence: Text;
-  /** Why it was refused. */
+  /** The member's reason for refusing the proposal. */
   readonly quote?: string | undefined;
-  /** On its own page: as those of a listing. */
+  /** The same as `Listing.troubles`. Set only on the page of a single proposal. */
   readonly troubles?: readonly Told[];
-  /** What the picture cannot show. */
+  /** Notes on what the diagram leaves out, such as missing steps or an earlier phase 1. */
   readonly caveats: readonly Text[];
   readonly lanes: readonly Lane[];
   readonly steps: readonly Step[];
@@ -105,39 +115,45 @@ export interface Notice {
   readonly atMs: number;
   readonly health: Health;
   readonly told: Text;
-  /** The member's reason. */
+  /** The reason that the member reported. */
   readonly quote?: string | undefined;
   readonly times: number;
 }
 
 export interface Listing {
-  /** The newest first, or the slowest. */
+  /** Sorted newest first, or slowest first if the filter asks for that. */
   readonly rows: readonly (Row | Gap)[];
-  /** Commands of stores that are left out, because they changed no key. */
+  /** The number of store commands that are hidden because they changed no key. */
   readonly folded: number;
-  /** Why keys are not named. */
+  /** Errors that kept the console from looking up the changed keys. */
   readonly troubles: readonly Told[];
-  /** Earlier rows that match, too. */
+  /** The number of matching rows beyond this page. */
   readonly more: number;
-  /** The first row when paused; live, a recent one; at the end of a recording, the last that was chosen. */
+  /**
+   * The proposal that is drawn large: the first row while paused, a recent one while live, and the last chosen one at
+   * the end of a recording.
+   */
   readonly featured: Proposal | undefined;
-  /** Values for `at`: this moment, the first row of all, one row back and on, and one page back. */
+  /**
+   * Values for `Filter.at` that the navigation buttons use: pause here, go to the first row, one row back, one row
+   * forward, one page back.
+   */
   readonly places: Readonly<Record<'here' | 'first' | 'back' | 'on' | 'pageBack', string | undefined>>;
   readonly notices: readonly Notice[];
   readonly logs: readonly { readonly log: string; readonly name: Text }[];
   readonly members: readonly { readonly role: Role; readonly id: number }[];
-  /** How much is seen, and how much is not. */
+  /** How complete the data is: how many members responded, or how many events the recording lacks. */
   readonly coverage: { readonly health: Health; readonly told: Text };
-  /** Why there are no rows. `idle`: nothing was proposed. */
+  /** Why there are no rows. `isIdle` is true if nothing was proposed at all. */
   readonly empty: { readonly isIdle: boolean; readonly told: Text } | undefined;
 }
 
-/** The key of a row, or a revision of a store. */
+/** Selects one proposal, by the key of its row or by the store revision that it created. */
 export type Which = { readonly key: string } | { readonly store: string; readonly revision: number };
 
 export interface ProposalsApi {
   readonly 'proposals.list': Feed<Filter, Listing>;
-  /** `gone`: why it is not known. */
+  /** Yields `gone`, with the reason, if the proposal is not known. */
   readonly 'proposals.one': Feed<Which, Proposal | { readonly gone: Text }>;
   /** Proposes a value in the log `console-test`. */
   readonly 'proposals.test': Act<Nothing, { readonly log: string; readonly slot: number }>;

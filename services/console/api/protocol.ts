@@ -1,29 +1,32 @@
 /**
- * What the page and the server say to each other. The files of this folder hold types and plain constants, and import nothing else, so
- * that both sides can use them. Every request is `POST api/NAME` with a JSON body.
+ * The protocol between the page and the server. Every request is `POST api/NAME` with a JSON body. Files in this
+ * directory import nothing from outside it, so that both the browser and Node can load them.
  */
 
-/** Words for people, in both languages. What a member said itself is English, and stands beside them as a `quote`. */
+/**
+ * User-facing text in both languages. Members' own messages exist only in English, so they are sent separately, in a
+ * `quote` field.
+ */
 export interface Text {
   readonly en: string;
   readonly zh: string;
 }
 
-/** Answered once, with JSON. It changes nothing. */
+/** A read-only request with one JSON response. */
 export interface Query<Input, Output> {
   readonly kind: 'query';
   readonly input: Input;
   readonly output: Output;
 }
 
-/** Answered with one line of JSON for each `FeedLine`, until either side ends it. It changes nothing. */
+/** A read-only request whose response is a stream with one JSON `FeedLine` per line, until either side closes it. */
 export interface Feed<Input, Output> {
   readonly kind: 'feed';
   readonly input: Input;
   readonly output: Output;
 }
 
-/** Changes something, and needs a right. Answered once, with JSON. */
+/** A request that changes something and requires a `Right`. It has one JSON response. */
 export interface Act<Input, Output> {
   readonly kind: 'act';
   readonly input: Input;
@@ -34,32 +37,38 @@ export interface Act<Input, Output> {
 export const RIGHTS = ['write', 'operate', 'faults'] as const;
 export type Right = (typeof RIGHTS)[number];
 
-/** Why a request failed (R15). */
+/** R15: a failed request reports a code, and whether it may have taken effect (`outcome`). */
 export interface Failure {
   readonly code: string;
   readonly message: string;
   readonly outcome: 'none' | 'unknown';
-  /** The page made it, in the user's language. It says nothing of the cluster. */
+  /**
+   * True if the page itself created this failure. The message is then already in the user's language, and is not about
+   * the cluster.
+   */
   readonly isOwn?: boolean;
 }
 
-/** An empty object only says that the server is still there. */
+/** One line of a feed. An empty object is a keepalive. */
 export interface FeedLine<Output> {
   readonly value?: Output;
   readonly error?: Failure;
 }
 
-/** How something is doing. The page shows each with its own colour, shape and word. */
+/** A health level. The page shows each with its own colour, shape and word. */
 export type Health = 'good' | 'warn' | 'bad' | 'unknown';
 
-/** A health, and the words for it. */
+/** A health level with its description. */
 export interface Told {
   readonly health: Health;
   readonly text: Text;
   readonly quote?: string | undefined;
 }
 
-/** A user of the stores. The page names one in the header `STORE_USER_HEADER`, as `name=…&password=…` in the encoding of a form. */
+/**
+ * A store user's credentials. The page sends them in the header `STORE_USER_HEADER`, form-encoded as
+ * `name=…&password=…`.
+ */
 export interface StoreUser {
   readonly name: string;
   readonly password: string;

@@ -3,9 +3,9 @@ import type { Nothing, Query, Right, Text } from './protocol.ts';
 /** What this console shows, and what its user may do. */
 export interface Session {
   readonly version: string;
-  /** A running cluster, or a recording: a saved trace or a seed of the simulator. */
+  /** Whether the console shows a running cluster or a recording (a saved trace, or a simulator run). */
   readonly source: 'cluster' | 'recording';
-  /** Where the cluster is, or which recording this is. */
+  /** The cluster's location, or the recording's path. */
   readonly name: Text;
   readonly rights: readonly Right[];
 }

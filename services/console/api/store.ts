@@ -1,6 +1,7 @@
 /**
- * The view "store". A key is a text in which `\xNN` stands for a byte that is not visible UTF-8, and `\\` for a backslash. A lease is 16 hex
- * digits. An empty `from` is the first page, and `next` is the `from` of the following one.
+ * Types of the Store view. Keys are strings in which `\xNN` stands for a byte that is not visible UTF-8, and `\\` for a
+ * backslash. Lease ids are 16 hex digits. For paging, an empty `from` requests the first page, and a page's `next` is
+ * the `from` of the following one.
  */
 import type { Act, Feed, Nothing, Query } from './protocol.ts';
 
@@ -9,34 +10,34 @@ export const DEFAULT_STORE = 'default';
 export const FORMS = ['kubernetes', 'json', 'text', 'hex'] as const;
 export type Form = (typeof FORMS)[number];
 
-/** Characters of a value that the page can edit. */
+/** The longest value that the page can edit, in characters. */
 export const DRAFT_MAX = 65_536;
 
 export interface InStore {
-  /** Its name. */
+  /** The store's name. */
   readonly store: string;
 }
 
 export interface KeyRow {
-  /** That of a folder ends with `/`. */
+  /** The full key. For a folder, this is the common prefix of its keys, ending with `/`. */
   readonly key: string;
-  /** Without the folder that is shown. */
+  /** The key without the prefix of the folder being shown. */
   readonly name: string;
-  /** Of its last change. Undefined: it is a folder. */
+  /** The revision of the key's last change. Undefined for a folder. */
   readonly revision?: number;
 }
 
 export interface KeyPage {
   readonly rows: readonly KeyRow[];
   readonly next?: string | undefined;
-  /** Keys from this page on, with those in folders. */
+  /** The number of keys on this and all later pages, including those inside folders. */
   readonly total: number;
-  /** The user may read only a part of the range, and the rest is left out. */
+  /** True if the user may read only part of the range; the other keys are left out. */
   readonly isLimited?: boolean;
 }
 
 export interface Search extends KeyPage {
-  /** How many of `total` were looked at. */
+  /** How many of the `total` keys have been searched. */
   readonly examined: number;
   readonly isRunning: boolean;
 }
@@ -47,10 +48,13 @@ export interface Field {
   readonly fields?: readonly Field[];
 }
 
-/** `crlf`: a text whose lines end with CRLF in the store, and with LF here, because a text field of a browser drops carriage returns. */
+/**
+ * How a value is edited. `crlf` is text whose lines end with CRLF in the store but with LF in the draft, because a
+ * browser's text field drops carriage returns.
+ */
 export const DRAFT_FORMS = ['text', 'crlf', 'hex'] as const;
 
-/** A whole value, to be edited. */
+/** A complete value in editable form. */
 export interface Draft {
   readonly form: (typeof DRAFT_FORMS)[number];
   readonly text: string;
@@ -63,41 +67,47 @@ export interface Version {
   readonly version: number;
   readonly lease?: string | undefined;
   readonly bytes: number;
-  /** Of the value. Two values can differ and yet have the same `text`. */
+  /** A hash of the value. It is needed because two different values can have the same `text`. */
   readonly digest: string;
-  /** Those that suit the value, the best first. */
+  /** The forms in which the value can be displayed, best first. */
   readonly forms: readonly Form[];
   readonly form: Form;
-  /** With its invisible characters, which the page marks. */
+  /** The value in the chosen form. Invisible characters are included, and the page marks them. */
   readonly text: string;
-  /** Only in the form `kubernetes`. */
+  /** The decoded fields. Set only if `form` is `kubernetes`. */
   readonly fields?: readonly Field[];
-  /** `text` and `fields` are only the beginning. */
+  /** True if `text` and `fields` are truncated. */
   readonly isCut: boolean;
-  /** Undefined: too large. */
+  /** Undefined if the value is too large to edit. */
   readonly draft?: Draft | undefined;
 }
 
 export interface History {
-  /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the current one. Version 0 is a deletion. */
+  /**
+   * The key's versions, newest first; version 0 is a deletion. `at` is a revision at which the version can still be
+   * read, since its own revision may be compacted. `at: 0` means the current revision.
+   */
   readonly rows: readonly {
     readonly revision: number;
     readonly version: number;
     readonly at: number;
-    /** Undefined if the store does not know. The user is empty while login is off. */
+    /** When and by whom the change was made, if the store knows. `user` is empty if authentication was off. */
     readonly author?: { readonly unixMs: number; readonly user: string } | undefined;
   }[];
-  /** What comes before the last row. `unsearched`: the key was absent, and was not deleted shortly before. */
+  /**
+   * What precedes the oldest row. `unsearched`: the key did not exist then, and the limited search for an earlier
+   * deletion found none.
+   */
   readonly before: 'more' | 'nothing' | 'compacted' | 'unsearched';
 }
 
 export interface KeyFacts {
-  /** Undefined: there is no such key. */
+  /** The key's current version. Undefined if the key does not exist. */
   readonly present?: Version | undefined;
   readonly deletedAt?: number | undefined;
-  /** The key at the revision that was asked for, or why there is none. */
+  /** The key at the requested revision, or the reason why there is none. */
   readonly earlier?: Version | 'absent' | 'compacted' | 'future' | undefined;
-  /** What `earlier` is compared with, if that is not the current value. */
+  /** The version to compare `earlier` with, if that is not the current value. */
   readonly against?: KeyFacts['earlier'];
   readonly history: History;
 }
@@ -110,24 +120,24 @@ export interface KeyChange {
 }
 
 export interface Changes {
-  /** The latest, the newest first. */
+  /** The latest changes, newest first. */
   readonly rows: readonly KeyChange[];
   /** The revision after which the watch began. */
   readonly since: number;
   readonly seen: number;
-  /** Revisions that were not watched because changes came too fast. */
+  /** The number of revisions that were skipped because changes came too fast. */
   readonly skipped: number;
 }
 
-/** Why the keys of a lease are not listed: their names do not fit into a message, or the user may not read all of them. */
+/** Why a lease's keys are not listed: their names do not fit into one message, or the user may not read all of them. */
 export type Unlisted = 'too-many' | 'denied';
 
 export interface LeaseRow {
   readonly id: string;
-  /** Seconds. */
+  /** The remaining and the granted TTL, in seconds. */
   readonly left: number;
   readonly granted: number;
-  /** The first of `keyCount`. */
+  /** The first few of the lease's keys. */
   readonly keys: readonly string[];
   readonly keyCount: number | Unlisted;
 }
@@ -135,23 +145,23 @@ export interface LeaseRow {
 export interface Leases {
   readonly rows: readonly LeaseRow[];
   readonly total: number;
-  /** The user may not list all leases, so these are only those of the keys that they may read. */
+  /** True if the user may not list all leases. The rows then cover only the leases of keys that the user may read. */
   readonly isLimited: boolean;
   readonly next?: string | undefined;
 }
 
-/** A lock or an election. */
+/** The queue of a lock or an election. */
 export interface Line {
   readonly name: string;
-  /** `crowded`: too many keys begin with its name to put them in order. */
+  /** `crowded`: too many keys start with the name for the store to sort them. */
   readonly kind: 'lock' | 'election' | 'crowded';
-  /** The first of `length`, in the order of their turns. */
+  /** The first few of the `length` contenders, in queue order. */
   readonly places: readonly {
     readonly key: string;
     readonly preview: string;
     readonly created: number;
     readonly lease?: string | undefined;
-    /** It holds the lock, or leads. */
+    /** True for the contender that holds the lock or leads the election. */
     readonly hasTurn: boolean;
   }[];
   readonly length: number;
@@ -160,10 +170,12 @@ export interface Line {
 
 export interface Lines {
   readonly rows: readonly Line[];
-  /** Lines are found by the keys of leases: so many of `leases` were looked at. */
+  /**
+   * Queues are discovered through the keys attached to leases. This is how many of the `leases` leases were inspected.
+   */
   readonly examined: number;
   readonly leases: number;
-  /** As in `Leases`. */
+  /** The same as `Leases.isLimited`. */
   readonly isLimited: boolean;
   readonly next?: string | undefined;
 }
@@ -179,18 +191,21 @@ export interface Finding extends Paged {
 
 export interface KeyWish extends InStore {
   readonly key: string;
-  /** An earlier revision to show; 0: none. */
+  /** An earlier revision to show, or 0 for none. */
   readonly at: number;
-  /** The revision to compare that one with; 0: the current one. */
+  /** The revision to compare `at` with, or 0 for the current one. */
   readonly against: number;
-  /** Where the history begins; 0: at the current revision. */
+  /** The newest revision of the history page, or 0 for the current revision. */
   readonly older: number;
-  /** Deletions are looked for in all revisions, and not only in the nearest. */
+  /** Search all revisions for deletions, instead of only the nearest ones. */
   readonly isThorough: boolean;
   readonly form?: Form | undefined;
 }
 
-/** Fails with ABORTED, and changes nothing, unless the key was last written at `seen`. 0: it must be absent. */
+/**
+ * A conditional write. It fails with ABORTED and changes nothing unless the key was last written at revision `seen`. If
+ * `seen` is 0, the key must not exist.
+ */
 export interface Guarded extends InStore {
   readonly key: string;
   readonly seen: number;
@@ -202,15 +217,15 @@ export interface Written {
 
 export interface StoreApi {
   readonly 'store.names': Query<Nothing, readonly string[]>;
-  /** Fails unless the store accepts the user of this request. */
+  /** Checks the store credentials sent with the request, and fails if the store rejects them. */
   readonly 'store.login': Query<InStore, Nothing>;
-  /** The keys and folders of a folder whose names begin with `find`. */
+  /** Lists the keys and subfolders of `folder` whose names start with `find`. */
   readonly 'store.keys': Feed<Finding, KeyPage>;
-  /** The keys below a folder whose names contain `find`. */
+  /** Lists the keys anywhere below `folder` whose names contain `find`. */
   readonly 'store.search': Feed<Finding, Search>;
   readonly 'store.key': Feed<KeyWish, KeyFacts>;
   readonly 'store.changes': Feed<InStore & { readonly prefix: string }, Changes>;
-  /** With `lease`: only that one, and no row once it has ended. */
+  /** Lists leases. With `lease`, lists only that one, and no rows once it has ended. */
   readonly 'store.leases': Feed<Paged & { readonly lease?: string | undefined }, Leases>;
   readonly 'store.lines': Feed<Paged, Lines>;
   readonly 'store.put': Act<Guarded & Draft, Written>;

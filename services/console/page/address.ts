@@ -1,4 +1,4 @@
-/** All that a view shows is in its address, `#/view?name=value`, so that a link reproduces it. */
+/** The state of each view lives in the URL, as `#/view?name=value`, so that a link reproduces the view. */
 import { useEffect, useState } from 'preact/hooks';
 
 export type Params = Readonly<Record<string, string | undefined>>;
@@ -6,7 +6,10 @@ export type Params = Readonly<Record<string, string | undefined>>;
 export interface Address {
   readonly view: string;
   readonly params: Params;
-  /** Changes these parameters; undefined or '' removes one. `replace`: the back button skips this step, as it should while one types. */
+  /**
+   * Changes URL parameters; undefined or '' removes one. With `replace`, no history entry is added, which suits changes
+   * made while typing.
+   */
   readonly set: (changes: Params, options?: { readonly replace?: boolean }) => void;
 }
 

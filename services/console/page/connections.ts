@@ -1,14 +1,15 @@
 /**
- * Over HTTP/1.1 a browser opens six connections to one server for all its windows together, and a feed keeps one. If feeds had all six, an
- * act would wait without a word and be carried out at some later time. So the windows share fewer connections for feeds, by Web Locks.
+ * Limits the number of open feeds across all windows, with Web Locks. Over HTTP/1.1, a browser opens at most six
+ * connections to a server, and each feed occupies one. If feeds took all six, an action would be queued silently and
+ * run at some unexpected later time.
  */
 
 export const FEEDS_MAX = 4;
 
-/** Enough for a feed that has just ended to give its connection up. */
+/** How long to wait for a connection: long enough for a feed that has just ended to release its own. */
 const WAIT_MS = 2_000;
 
-/** Runs a feed while it holds a connection. Resolves with false, and runs nothing, if it gets none. */
+/** Runs a feed once a connection is free. Resolves with false, without running it, if none becomes free in time. */
 export async function withConnection(signal: AbortSignal, feed: () => Promise<void>): Promise<boolean> {
   if (!mustShare()) return feed().then(() => true);
   const found = new AbortController();
@@ -27,7 +28,10 @@ export async function withConnection(signal: AbortSignal, feed: () => Promise<vo
   return found.signal.aborted;
 }
 
-/** Browsers offer locks only to pages from this machine, or by HTTPS. */
+/**
+ * Whether the limit applies: the page was loaded over HTTP/1, and has Web Locks, which browsers offer only on localhost
+ * or over HTTPS.
+ */
 function mustShare(): boolean {
   const [loaded] = performance.getEntriesByType('navigation') as PerformanceNavigationTiming[];
   return 'locks' in navigator && loaded?.nextHopProtocol.startsWith('http/1') === true;

@@ -1,4 +1,4 @@
-/** The form for the token, and the button that signs out. */
+/** The sign-in form, and the sign-out button. */
 import type { VNode } from 'preact';
 import { useId, useRef, useState } from 'preact/hooks';
 import type { Failure } from '../api/protocol.ts';
@@ -14,7 +14,7 @@ function TokenForm(): VNode {
   const [failure, setFailure] = useState<Failure>();
   const submit = (event: Event): void => {
     event.preventDefault();
-    // The whole address may be pasted, too.
+    // Accept the whole sign-in URL as well as a bare token.
     const token = (field.current?.value ?? '').trim().replace(/^http.*#token=/, '');
     signIn(token).catch((error: unknown) => setFailure(failureOf(error)));
   };
@@ -44,7 +44,10 @@ function TokenForm(): VNode {
   );
 }
 
-/** In the place of the whole page. `why`: what the server said, which matters to those who have a certificate. */
+/**
+ * Replaces the whole page until the user signs in. `why` is the server's error, which tells a user with a certificate
+ * what is wrong with it.
+ */
 export function LoginPage({ why }: { readonly why: string }): VNode {
   return (
     <main class="login">
@@ -61,7 +64,7 @@ export function LoginPage({ why }: { readonly why: string }): VNode {
   );
 }
 
-/** Those who have signed in with a certificate cannot sign out. */
+/** The sign-out button. It is hidden for users who signed in with a certificate, since they cannot sign out. */
 export function LogoutButton(): VNode | null {
   if (heldToken() === undefined) return null;
   return (

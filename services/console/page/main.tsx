@@ -1,4 +1,4 @@
-/** The frame of the page: its views, the language and the theme. */
+/** The page's entry point and frame: navigation between views, language and theme. */
 import { render } from 'preact';
 import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
@@ -19,7 +19,7 @@ import { StoreView } from './store/view.tsx';
 import { heldStoreUser, heldToken, onToken, takeFromAddress } from './token.ts';
 import { OTHER_LANGUAGE_NAME } from './zh.ts';
 
-/** For the token of a link: the number of tries, and the milliseconds between two. */
+/** How many times to try signing in with the token from a link, and the delay between tries. */
 const SIGN_IN_TRIES = 3;
 const SIGN_IN_AGAIN_MS = 2_000;
 
@@ -43,7 +43,7 @@ function viewsOf({ source, rights }: Session): View[] {
   ];
 }
 
-/** An error in one view leaves the way to the others. */
+/** An error boundary, so that the navigation keeps working if a view throws. */
 function Guarded({ Body }: Pick<View, 'Body'>): VNode {
   const [error] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, unknown];
   if (error === undefined) return <Body />;
@@ -85,7 +85,7 @@ function Frame({ session }: { readonly session: Session }): VNode {
   }, [view?.title]);
   const first = useRef<string | undefined>(wanted);
   useEffect(() => {
-    // A screen reader learns of another view only if the focus moves there.
+    // Move the focus when the view changes, because a screen reader does not notice the change otherwise.
     if (first.current === wanted) return;
     first.current = undefined;
     main.current?.focus({ preventScroll: true });
@@ -137,7 +137,7 @@ function Entrance(): VNode {
   );
 }
 
-/** With another login everything begins anew, so that nothing stays on the screen after one has signed out. */
+/** Remounts the whole page whenever the login changes, so that no data stays on screen after signing out. */
 function App(): VNode {
   const readLogin = (): string => JSON.stringify([heldToken(), heldStoreUser()]);
   const [login, setLogin] = useState(readLogin());
@@ -145,7 +145,10 @@ function App(): VNode {
   return <Entrance key={login} />;
 }
 
-/** Any site can send a browser here with a token, so one that the server does not take must leave the held one alone. */
+/**
+ * Signs in with the token in the URL, if there is one. Any site can link here with a token, so an invalid one must not
+ * replace the stored token.
+ */
 async function signInByAddress(): Promise<void> {
   const given = takeFromAddress();
   if (given === undefined) return;

@@ -1,4 +1,7 @@
-/** The language and the theme. They belong to a person, not to a view, so they are kept in the browser and not in the address. */
+/**
+ * The language and the theme. These are personal choices, so they are kept in the browser's storage rather than in the
+ * URL.
+ */
 interface Preferences {
   language: 'en' | 'zh';
   theme: 'light' | 'dark';

@@ -1,4 +1,4 @@
-/** Requests to the console's server, and hooks that keep their answers. */
+/** Functions that call the console's server, and hooks that hold the responses. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { InputOf, NameOf, OutputOf } from '../api/index.ts';
 import { STORE_USER_HEADER } from '../api/protocol.ts';
@@ -7,14 +7,14 @@ import { FEEDS_MAX, withConnection } from './connections.ts';
 import { t } from './language.ts';
 import { heldStoreUser, heldToken, holdStoreUser, holdToken } from './token.ts';
 
-/** Milliseconds until a request that failed is made again: at first, and at most. */
+/** The initial and the maximum delay before a failed request is retried. */
 const AGAIN_MS = 1_000;
 const AGAIN_MS_MAX = 5_000;
-/** Failures that another try does not mend. */
+/** Error codes that a retry cannot fix. */
 const FINAL = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
-/** Temporary failures of a query. */
+/** Error codes after which a query is retried. */
 const TEMPORARY = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED'];
-/** The server writes a line at least every 5 s. */
+/** A feed counts as broken after this long without data. The server sends a keepalive at least every 5 s. */
 const SILENT_MS_MAX = 15_000;
 
 export class RequestError extends Error {
@@ -25,7 +25,10 @@ export class RequestError extends Error {
   }
 }
 
-/** Anything but a refusal means that the server gave no answer. */
+/**
+ * Converts a thrown error to a Failure. Anything other than an error response means that the server could not be
+ * reached.
+ */
 export function failureOf(error: unknown): Failure {
   if (error instanceof RequestError) return error.failure;
   const message = t('The console’s server does not answer.');
@@ -44,19 +47,19 @@ async function post(
 ): Promise<Response> {
   const headers = {
     'content-type': 'application/json',
-    // By this the server knows a request that the browser has repeated.
+    // This key lets the server recognize a request that the browser has resent on its own.
     'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-'),
     ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     ...(storeUser === undefined ? {} : { [STORE_USER_HEADER]: new URLSearchParams({ ...storeUser }).toString() }),
   };
   const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });
-  // The console has started again, with another token.
+  // The token is no longer valid, typically because the console has restarted with a new one. Sign out.
   if (response.status === 401 && token !== undefined && token === heldToken()) holdToken(undefined);
   if (!response.ok) throw new RequestError(((await response.json()) as { error: Failure }).error);
   return response;
 }
 
-/** Rejects with an error for `failureOf`. */
+/** Sends a query or an action. If it rejects, pass the error to `failureOf`. */
 export async function request<Name extends NameOf<'query' | 'act'>>(
   name: Name,
   input: InputOf<Name>,
@@ -65,7 +68,7 @@ export async function request<Name extends NameOf<'query' | 'act'>>(
   return (await (await post(name, input, signal)).json()) as OutputOf<Name>;
 }
 
-/** Keeps the token if the server takes it. Rejects with an error for `failureOf`. */
+/** Checks a token with the server, and stores it if it is valid. If it rejects, pass the error to `failureOf`. */
 export async function signIn(token: string): Promise<void> {
   await post('session', {}, AbortSignal.timeout(SILENT_MS_MAX), { token }).catch((error: unknown) => {
     const failure = failureOf(error);
@@ -79,13 +82,15 @@ export async function signIn(token: string): Promise<void> {
   holdToken(token);
 }
 
-/** Keeps the user if the store accepts it. Rejects with an error for `failureOf`. */
+/**
+ * Checks credentials with the store, and keeps them if they are valid. If it rejects, pass the error to `failureOf`.
+ */
 export async function logInToStore(store: string, storeUser: StoreUser): Promise<void> {
   await post('store.login', { store }, null, { storeUser });
   holdStoreUser(storeUser);
 }
 
-/** Resolves when the server ends the feed. */
+/** Opens a feed and passes its values to `take`. Resolves when the server ends the feed. */
 async function follow(
   name: string,
   input: unknown,
@@ -123,15 +128,17 @@ function within<T>(ms: number, promise: Promise<T>): Promise<T> {
   });
 }
 
-/** Neither: the first answer is on its way. Both: the value is out of date. */
+/**
+ * The state of a request. If neither field is set, the first response is pending. If both are set, the value is stale.
+ */
 export interface Loaded<T> {
   readonly value?: T | undefined;
   readonly failure?: Failure | undefined;
 }
 
 /**
- * Asks again whenever the input or `version` changes, and after a temporary failure; `null` asks nothing. An answer to another input is
- * never returned.
+ * Runs a query, and repeats it whenever the input or `version` changes, or after a temporary failure. A null input
+ * sends nothing. Never returns the response to a different input.
  */
 export function useQuery<Name extends NameOf<'query'>>(
   name: Name,
@@ -162,8 +169,8 @@ export function useQuery<Name extends NameOf<'query'>>(
 }
 
 /**
- * Gives every value of a feed to `take`, and opens the feed again if it breaks for a cause that may pass; `null` follows nothing. `isFirst` marks the first value of
- * each opening. Returns why the feed is broken, if it is.
+ * Passes every value of a feed to `take`, and reopens the feed after a temporary failure. A null input opens nothing.
+ * `isFirst` marks the first value after each opening. Returns the failure while the feed is broken.
  */
 export function useEach<Name extends NameOf<'feed'>>(
   name: Name,
@@ -212,14 +219,14 @@ export function useFeed<Name extends NameOf<'feed'>>(name: Name, input: InputOf<
   return { value: last?.key === key ? last.value : undefined, failure };
 }
 
-/** The last value that was not undefined: it stays on the screen while the answer to another input is on its way. */
+/** Returns the last defined value, so that it stays on screen while the response to a new input is pending. */
 export function useKept<T>(value: T | undefined): T | undefined {
   const kept = useRef(value);
   kept.current = value ?? kept.current;
   return kept.current;
 }
 
-/** Connections are few (connections.ts), so a tab that nobody sees gives its feeds up. */
+/** Whether the tab is visible. A hidden tab closes its feeds, because connections are scarce (see connections.ts). */
 function useIsSeen(): boolean {
   const [isSeen, setIsSeen] = useState(!document.hidden);
   useEffect(() => {

@@ -1,17 +1,17 @@
 /**
- * The token with which the user has signed in. It is no cookie, because a browser sends cookies to all ports of a host. It is kept in the
- * browser's storage, so that a link works in a new tab.
+ * Holds the user's sign-in token. It is not a cookie, because browsers send cookies to every port of a host. It is kept
+ * in localStorage, so that links work in a new tab.
  */
 import type { StoreUser } from '../api/protocol.ts';
 
 const NAME = `synod.token ${location.pathname}`;
 
 let token = stored();
-/** The login to the stores has a password, so it stays out of the browser's storage, and ends with the page. */
+/** The store credentials include a password, so they are kept only in memory, until the page closes. */
 let storeUser: StoreUser | undefined;
 const listeners = new Set<() => void>();
 
-// Whoever signs out in one tab means all of them.
+// Signing out in one tab signs out all tabs.
 addEventListener('storage', ({ key, newValue }) => {
   if ((key === NAME || key === null) && newValue === null) holdToken(undefined);
 });
@@ -20,14 +20,14 @@ export function heldToken(): string | undefined {
   return token;
 }
 
-/** Undefined signs out. */
+/** Stores a new token and logs out of the stores. Passing undefined signs out. */
 export function holdToken(next: string | undefined): void {
   const before = token;
   token = next;
   storeUser = undefined;
   try {
     if (next !== undefined) localStorage.setItem(NAME, next);
-    // Another tab may have signed in with a newer one.
+    // Remove only this tab's token: another tab may have stored a newer one.
     else if (stored() === before) localStorage.removeItem(NAME);
   } catch {
     // A browser may forbid storage. The login then lasts until the page is closed.
@@ -39,19 +39,22 @@ export function heldStoreUser(): StoreUser | undefined {
   return storeUser;
 }
 
-/** Undefined logs out of the stores. */
+/** Sets the store credentials. Passing undefined logs out of the stores. */
 export function holdStoreUser(next: StoreUser | undefined): void {
   storeUser = next;
   for (const listener of listeners) listener();
 }
 
-/** The listener is called when the token or the store user changes. Returns what ends the listening. */
+/** Calls the listener whenever the token or the store user changes. Returns a function that unsubscribes. */
 export function onToken(listener: () => void): () => void {
   listeners.add(listener);
   return () => listeners.delete(listener);
 }
 
-/** `#token=TOKEN`, and a view may follow: `#token=TOKEN#/proposals`. No link that is copied later holds the token. */
+/**
+ * Reads the token from a URL of the form `#token=TOKEN` or `#token=TOKEN#/proposals`, and removes it from the URL, so
+ * that links copied later do not contain it.
+ */
 export function takeFromAddress(): string | undefined {
   const [, given, view = '#/'] = /^#token=([^#]+)(#\/.*)?$/s.exec(location.hash) ?? [];
   if (given !== undefined) history.replaceState(null, '', view);

@@ -1,4 +1,4 @@
-/** Numbers for people. */
+/** Formats numbers, sizes and times for display. */
 import { t } from './language.ts';
 
 /** `85 µs`, `1.2 ms`, `3.4 s`, `12 min`, `5 h`, `3 d` */

@@ -1,4 +1,7 @@
-/** Runs the routes: checks the right and the input, bounds the work, logs acts, and writes answers as fast as they are read. */
+/**
+ * Runs API routes: checks rights and input, limits concurrency, writes the audit log, and sends responses with
+ * backpressure.
+ */
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -18,13 +21,16 @@ import type { AnyRoute, Call } from './route.ts';
 type Kind = AnyRoute['kind'];
 
 export interface Limits {
-  /** Requests at a time. Each kind has its own, so that those who only look cannot take the places of acts. */
+  /**
+   * The maximum number of concurrent requests. Each kind has its own limit, so that read-only users cannot crowd out
+   * actions.
+   */
   readonly running: Readonly<Record<Kind, number>>;
-  /** Of a request. An act may hold a value of the store, written out as text. */
+  /** The maximum size of a request body. Actions get more, because they may carry a store value encoded as text. */
   readonly bytes: Readonly<Record<Kind, number>>;
-  /** A feed has a line at least this often. */
+  /** The interval between keepalive lines on a feed. */
   readonly beatMs: number;
-  /** A reader is cut off that takes longer for one answer, or for one value of a feed. */
+  /** A client is disconnected if it takes longer than this to read one response, or one value of a feed. */
   readonly readMs: number;
 }
 
@@ -35,7 +41,10 @@ export const LIMITS: Limits = {
   readMs: 30_000,
 };
 
-/** How many acts are remembered by their `Idempotency-Key`. A browser repeats a request at once, so few are enough. */
+/**
+ * How many actions are remembered by their `Idempotency-Key`. A browser retries immediately, so a small number is
+ * enough.
+ */
 const REMEMBERED_MAX = 256;
 
 export interface Asked {
@@ -50,7 +59,7 @@ export class Answers {
   readonly #limits: Limits;
   readonly #log: Log;
   readonly #running: Readonly<Record<Kind, Set<Promise<void>>>> = { query: new Set(), feed: new Set(), act: new Set() };
-  /** The outcomes of the latest acts, the oldest first. */
+  /** The results of recent actions, for answering retries. */
   readonly #outcomes = new BoundedMap<string, Promise<unknown>>(REMEMBERED_MAX);
 
   constructor(limits: Limits, log: Log) {
@@ -58,7 +67,10 @@ export class Answers {
     this.#log = log;
   }
 
-  /** Throws a SynodError if the request is refused before its body is read. All later errors are sent. */
+  /**
+   * Serves one request. Throws a SynodError if it is refused before its body is read; later errors are sent to the
+   * client instead.
+   */
   async answer(asked: Asked): Promise<void> {
     const { kind } = asked.route;
     requireRight(asked);
@@ -74,12 +86,15 @@ export class Answers {
     await work.finally(() => running.delete(work));
   }
 
-  /** Resolves when the acts that run now have ended. */
+  /** Resolves when all currently running actions have ended. */
   actsEnded(): Promise<unknown> {
     return Promise.allSettled(this.#running.act);
   }
 
-  /** Resolves once the route has ended and the answer has left, so that callers who hang up cannot pile up work. */
+  /**
+   * Resolves only once the route has ended and the response is sent. Until then the request counts against the limit,
+   * so clients that disconnect cannot pile up work.
+   */
   async #serve(asked: Asked): Promise<void> {
     const { name, route, user, request, response } = asked;
     const gone = new AbortController();
@@ -107,11 +122,14 @@ export class Answers {
     await this.#waitFor('close', response, call);
   }
 
-  /** A browser sends a request again by itself if its connection breaks before the answer. The repeat gets the first outcome. */
+  /**
+   * Runs an action at most once per idempotency key. A browser resends a request on its own if the connection breaks
+   * before the response; the retry then gets the first attempt's result.
+   */
   #actOnce(asked: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const given = asked.request.headers['idempotency-key'];
     if (given === undefined || given === '') return this.#audited(asked, input, run);
-    // A different act with a used key is not a repeat.
+    // Hash the route, user and input too, so that a different action with a reused key is not taken for a retry.
     const key = hash('sha256', JSON.stringify([asked.name, asked.user.name, given, input]));
     const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);
     this.#outcomes.set(key, outcome);
@@ -134,7 +152,7 @@ export class Answers {
   }
 
   async #feed(values: AsyncIterable<unknown>, response: ServerResponse, call: Call): Promise<void> {
-    // The second header asks nginx to pass each line on at once.
+    // `x-accel-buffering: no` stops nginx from buffering the lines.
     response.writeHead(200, { 'content-type': 'application/x-ndjson', 'x-accel-buffering': 'no' }).flushHeaders();
     const beat = setInterval(() => {
       if (!response.writableNeedDrain && !response.destroyed) response.write('{}\n');
@@ -150,7 +168,10 @@ export class Answers {
     }
   }
 
-  /** Also resolves when the reader is gone, or was cut off. */
+  /**
+   * Waits for an event of the response. Also resolves if the client disconnects, or is disconnected for reading too
+   * slowly.
+   */
   async #waitFor(event: 'drain' | 'close', response: ServerResponse, { signal, who }: Call): Promise<void> {
     const { readMs } = this.#limits;
     const timer = setTimeout(() => {
@@ -168,7 +189,10 @@ function requireRight({ route, user }: Asked): void {
   throw new SynodError('PERMISSION_DENIED', `you lack the right "${route.right}": ${remedy}`);
 }
 
-/** Node reads no more of a body than this header says. */
+/**
+ * Enforces the size limit. Checking the header is enough, because Node reads at most `content-length` bytes of the
+ * body.
+ */
 function requireLength({ headers }: IncomingMessage, max: number): void {
   const given = headers['content-length'];
   if (given === undefined) throw new Refusal(411, 'INVALID_ARGUMENT', 'the request must have a content-length');
@@ -176,7 +200,7 @@ function requireLength({ headers }: IncomingMessage, max: number): void {
     throw new Refusal(413, 'INVALID_ARGUMENT', `the request has ${given} bytes, and the limit is ${sizeText(max)}`);
 }
 
-/** Strings, commas and brackets of one request. Far more than any route takes. */
+/** The maximum number of strings, commas and brackets in a request body. No route needs nearly as many. */
 const MARKS_MAX = 1_000;
 
 function parsed(body: string): unknown {
@@ -200,8 +224,9 @@ async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unkno
 }
 
 /**
- * Node accepts one connection in each turn of the event loop. Work for callers who gave up in the kernel's queue would make the turns long,
- * and so keep that queue full. The end of a connection is read one turn after its request.
+ * Checks whether the client has already disconnected, which Node notices one event-loop turn after it reads the
+ * request. Node accepts only one connection per turn, so serving clients that gave up in the kernel's accept queue
+ * would lengthen the turns and keep that queue full.
  */
 async function hasLeft({ socket }: IncomingMessage): Promise<boolean> {
   await nextTurn();
@@ -209,7 +234,10 @@ async function hasLeft({ socket }: IncomingMessage): Promise<boolean> {
   return !socket.writable;
 }
 
-/** Whoever reads the log need not be allowed to read the store. */
+/**
+ * Formats an action's input for the audit log. Values and secrets are hidden, because readers of the log may have no
+ * right to read the store.
+ */
 function forLog(input: unknown): string {
   const hidden = (name: string, value: unknown): unknown =>
     /value|text|password|secret/i.test(name) ? '(hidden)' : value;

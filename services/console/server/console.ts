@@ -1,4 +1,7 @@
-/** The console's server: the files of the page, the probes, and the requests of `api/`. See docs/run/console.md. */
+/**
+ * The console's HTTP server. It serves the page's files, the health probes, and the requests under `api/`. See
+ * docs/run/console.md.
+ */
 import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -41,40 +44,40 @@ import { memo } from '../../../shared/process/memo.ts';
 import { text } from './language.ts';
 
 export interface ConsoleOptions {
-  /** Default 127.0.0.1. */
+  /** The address to listen on. Default: 127.0.0.1. */
   readonly host?: string;
-  /** 0: any free one. */
+  /** The port to listen on; 0 picks a free one. */
   readonly port: number;
-  /** The names by which browsers reach it, in lower case, besides localhost and IP addresses. */
+  /** The lower-case host names that browsers may use, in addition to localhost and IP addresses. */
   readonly hosts?: readonly string[] | undefined;
   readonly https?: Https | undefined;
-  /** It may listen beyond loopback without HTTPS. Default false. */
+  /** Allows listening on a non-loopback address without HTTPS. Default: false. */
   readonly isInsecure?: boolean;
-  /** Default: drawn, unless users sign in with certificates. */
+  /** The sign-in token. By default a random one is generated, unless users sign in with certificates. */
   readonly token?: string | undefined;
   readonly env: Setting['env'];
-  /** Of those who have signed in. */
+  /** The rights of signed-in users. */
   readonly rights: readonly Right[];
-  /** The folder of the built page. */
+  /** The directory of the bundled page. */
   readonly page: string;
-  /** The path of a recording. */
+  /** The path of a recording to show instead of a cluster. */
   readonly recording?: string | undefined;
   readonly processes?: Processes | undefined;
   readonly log: Log;
-  /** For tests, which no time limit may decide. */
+  /** Overrides the timeout of calls to members, so that tests do not depend on timing. */
   readonly patienceMs?: number;
-  /** For tests. */
+  /** Overrides request limits, for tests. */
   readonly limits?: Partial<Limits>;
-  /** For tests: other routes than those of the views. */
+  /** Replaces the routes of the views, for tests. */
   readonly routes?: (setting: Setting) => Readonly<Record<string, AnyRoute>>;
 }
 
 export interface RunningConsole {
-  /** It ends with a slash. */
+  /** The page's URL, ending with a slash. */
   readonly url: string;
-  /** The same, with the token if the console drew one. */
+  /** The page's URL, including the token if the console generated one. */
   readonly signInUrl: string;
-  /** Ends all requests, and waits until the views have undone their faults. */
+  /** Ends all requests, and waits until the faults that the console injected are healed. */
   readonly close: () => Promise<void>;
 }
 
@@ -85,7 +88,10 @@ const FILES = [
   ['/icon.svg', 'icon.svg', 'image/svg+xml'],
 ] as const;
 const PROBES = ['/healthz', '/livez', '/readyz'];
-/** `Setting.patienceMs`. It is long, because an acceptor asks the others before it answers about a change. */
+/**
+ * The default timeout of calls to members for an action. It is long because an acceptor consults the others before it
+ * responds to a configuration change.
+ */
 const PATIENCE_MS = 3 * DEFAULT_TIMING.callMs;
 
 /** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
@@ -98,7 +104,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
     );
   const rights = recording === undefined ? options.rights : [];
   const stop = new AbortController();
-  // Many requests may listen at once; `LIMITS` bounds them.
+  // Many requests listen to this signal at once. `LIMITS` bounds their number, so turn off Node's leak warning.
   setMaxListeners(0, stop.signal);
   const undos: (() => Promise<unknown>)[] = [];
   const { reach, source, name } = await sourceOf(options);
@@ -126,7 +132,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const close = async (): Promise<void> => {
     stop.abort();
     server.close();
-    // How long a stop waits for acts under way, whose faults must be there before they can be undone.
+    // Wait briefly for running actions: a fault that is still being injected cannot be healed yet.
     await within(realClock, DEFAULT_TIMING.callMs / 2, answers.actsEnded());
     for (const result of await Promise.allSettled(undos.map(async (undo) => undo())))
       if (result.status === 'rejected') log.error({ error: messageOf(result.reason) }, 'a fault could not be undone');
@@ -150,7 +156,7 @@ async function sourceOf({
   if (recording !== undefined)
     return { source: 'recording', name: verbatim(recording), reach: () => Promise.reject(noCluster()) };
   const tls = findTlsFiles({}, env);
-  // Files that cannot be used end the start, and not each request.
+  // Load the TLS files now, so that unusable ones fail the start instead of every request.
   securedBy(tls);
   const reach = memo(async () => {
     // The console uses the secret of a local cluster, but certificates only from its own settings: they decide whom it admits.
@@ -180,7 +186,7 @@ interface Parts {
   readonly answers: Answers;
 }
 
-/** Takes each request through the checks, in their order. */
+/** Applies the security checks to each request in order, and then dispatches it. */
 class Site {
   readonly #parts: Parts;
   readonly #log: Log;
@@ -196,13 +202,13 @@ class Site {
     );
   }
 
-  /** Never rejects. */
+  /** Handles one request. Never rejects: errors are sent to the client. */
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const [path = ''] = (request.url ?? '').split('?', 1);
     let user: User | undefined;
     try {
       for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
-      // Probes come by any name, and learn nothing.
+      // Health probes skip the Host check: they may use any name, and their response reveals nothing.
       if (!PROBES.includes(path)) requireHost(request.headers, this.#hosts);
       const isApi = path.startsWith('/api/');
       requireMethod(request, response, isApi ? ['POST'] : ['GET', 'HEAD']);
@@ -225,7 +231,8 @@ class Site {
 
   async #get(path: string, response: ServerResponse): Promise<void> {
     if (PROBES.includes(path)) {
-      // Not the cluster: the console is needed most when that is in trouble.
+      // Readiness depends only on the page's files, not on the cluster, because the console is needed most when the
+      // cluster is in trouble.
       if (path === '/readyz') await this.#files.get('/')?.read();
       response.writeHead(200, { 'content-type': 'text/plain' }).end('ok\n');
       return;
@@ -263,7 +270,10 @@ function readPage(folder: string, name: string): Promise<Buffer> {
   });
 }
 
-/** The others are not even made for a recording: the store would find a local cluster by itself. */
+/**
+ * The routes that work on a recording. The others must not even be created, because the store routes would connect to a
+ * local cluster by default.
+ */
 export function recordingRoutes(setting: Setting, session: Session): Routes<SessionApi & OverviewApi & ProposalsApi> {
   return {
     session: { kind: 'query', input: z.strictObject({}), run: () => Promise.resolve(session) },

@@ -1,4 +1,4 @@
-/** How anything that was thrown is told to the page (R15). */
+/** R15: converts anything thrown into an error response with a code and an outcome. */
 import type { ServerResponse } from 'node:http';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import type { Code, Outcome } from '../../../shared/base/errors.ts';
@@ -9,7 +9,8 @@ const STATUSES: Readonly<Record<Code, number>> = {
   INVALID_ARGUMENT: 400,
   OUT_OF_RANGE: 400,
   PERMISSION_DENIED: 403,
-  // A store that refuses the console. 401 is kept for the console's own login: the page then drops its token.
+  // This code means that a store rejected the credentials. Status 401 is reserved for the console's own login, because
+  // it makes the page discard its token.
   UNAUTHENTICATED: 403,
   NOT_FOUND: 404,
   ALREADY_EXISTS: 409,
@@ -25,14 +26,14 @@ const STATUSES: Readonly<Record<Code, number>> = {
   DEADLINE_EXCEEDED: 504,
 };
 
-/** `ifUnexpected`: the outcome of an error that does not state one. */
+/** Converts a thrown value to a SynodError. `ifUnexpected` is the outcome to report for an unexpected error. */
 export function errorOf(thrown: unknown, ifUnexpected: Outcome): SynodError {
   if (thrown instanceof SynodError) return thrown;
   if (thrown instanceof UsageError) return new SynodError('INVALID_ARGUMENT', thrown.message);
   return new SynodError('INTERNAL', `the console has a bug: ${messageOf(thrown)}`, ifUnexpected, thrown);
 }
 
-/** As the whole answer, or as the last line of a feed. */
+/** Sends an error as the whole response, or as the last line of a feed that has already started. */
 export function sendError(response: ServerResponse, error: SynodError): void {
   if (response.destroyed || response.writableEnded) return;
   const { code, message, outcome } = error;

@@ -1,10 +1,10 @@
-/** What keeps other web sites out. A browser lets any of them send requests to any address, loopback included. */
+/** Defences against other web sites. A browser lets any site send requests to any address, including loopback. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { SynodError, shortened } from '../../../shared/base/errors.ts';
 import type { Code } from '../../../shared/base/errors.ts';
 
-/** On every answer. */
+/** Security headers that are set on every response. */
 export const HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -16,7 +16,7 @@ export const HEADERS: Readonly<Record<string, string>> = {
   'x-frame-options': 'DENY',
 };
 
-/** A refusal with an HTTP status that its code does not imply. Its outcome is none. */
+/** A rejected request that needs a different HTTP status than its code maps to. Its outcome is always none. */
 export class Refusal extends SynodError {
   readonly status: number;
   constructor(status: number, code: Code, message: string) {
@@ -25,7 +25,10 @@ export class Refusal extends SynodError {
   }
 }
 
-/** A site can make its own name lead here (DNS rebinding), but no IP address and not localhost. */
+/**
+ * Rejects unknown Host headers, to stop DNS rebinding: an attacker's site can point its own name at this server. IP
+ * addresses and localhost cannot be rebound, so they are always allowed.
+ */
 export function requireHost({ host = '' }: IncomingHttpHeaders, hosts: readonly string[]): void {
   const [, inBrackets, plain] = /^(?:\[([\da-f:.]+)\]|([\w.-]+))(?::\d{1,5})?$/.exec(host.toLowerCase()) ?? [];
   const name = inBrackets ?? plain ?? '';
@@ -38,17 +41,18 @@ export function requireHost({ host = '' }: IncomingHttpHeaders, hosts: readonly 
   );
 }
 
-/** Lets the console's own page pass, and programs, which name no origin. */
+/** Rejects cross-site requests. Allows the console's own page, and non-browser clients, which send no origin. */
 export function requireOwnPage(headers: IncomingHttpHeaders): void {
   if (!isOwnOrigin(headers))
     throw new SynodError('PERMISSION_DENIED', 'the request comes from another web site, and only the console may ask');
-  // No form can send this type, and a script of another site only with permission, which the console never gives.
+  // An HTML form cannot send this content type, and another site's script needs CORS permission for it, which the
+  // console never grants.
   if (!/^application\/json\s*(;|$)/i.test(headers['content-type'] ?? ''))
     throw new Refusal(415, 'INVALID_ARGUMENT', 'the content-type must be application/json');
 }
 
 function isOwnOrigin({ 'sec-fetch-site': site, origin, host }: IncomingHttpHeaders): boolean {
-  // The browser's own verdict also holds behind a proxy that changes the host.
+  // Prefer the browser's Sec-Fetch-Site header, which stays correct behind a proxy that rewrites Host.
   if (site !== undefined) return site === 'same-origin';
   return origin === undefined || (URL.canParse(origin) && new URL(origin).host === host?.toLowerCase());
 }

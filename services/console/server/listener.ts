@@ -1,4 +1,4 @@
-/** The console's port: HTTP or HTTPS, and the certificates of its users. */
+/** Creates the console's HTTP or HTTPS listener, and sets up client certificates for its users. */
 import type { TlsOptions, TLSSocket } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { certificatesIn } from '../../../shared/ops/cert/read.ts';
@@ -10,15 +10,17 @@ import { Identities } from '../../../shared/rpc/tls/identity.ts';
 import type { CertifiedUsers } from './login.ts';
 import type { Setting } from './route.ts';
 
-/** PEM files. They are read again while the console runs. */
+/** Paths of PEM files. They are reloaded while the console runs. */
 export interface Https {
   readonly cert: string;
   readonly key: string;
-  /** Users sign in with certificates of these authorities for this cluster. `idForm`: see the setting `tls.id`. */
+  /**
+   * If set, users sign in with certificates that `ca` has issued for `cluster`. For `idForm`, see the setting `tls.id`.
+   */
   readonly users?: { readonly ca: string; readonly cluster: string; readonly idForm?: string } | undefined;
 }
 
-/** A server that does not listen yet. Throws a SynodError if the files of `https` cannot be used. */
+/** Creates a server without starting to listen. Throws a SynodError if the files in `https` are unusable. */
 export function serverFor(https: Https | undefined, site: HttpOptions): HttpServer {
   if (https === undefined) return new HttpServer(site);
   const { cert, key, users } = https;
@@ -30,7 +32,8 @@ export function serverFor(https: Https | undefined, site: HttpOptions): HttpServ
         use: 'server',
         onRenewed: () => {
           server.renew();
-          // A connection is checked only in its handshake, against the authorities that held when it was accepted.
+          // A client certificate is verified only during the handshake. If the trusted authorities change, close all
+          // connections so that they are verified again.
           if (users !== undefined && !certificates.clientsCa.equals(authorities)) server.disconnect();
           authorities = certificates.clientsCa;
         },
@@ -48,7 +51,8 @@ export function serverFor(https: Https | undefined, site: HttpOptions): HttpServ
     key: certificates.own?.key,
     minVersion: 'TLSv1.3',
     ...FULL_HANDSHAKES,
-    // The login refuses, and says why. Probes have no certificate.
+    // Accept handshakes without a valid certificate: health probes have none, and the login can give users a clearer
+    // error.
     ...(users === undefined ? {} : { ca: certificates.clientsCa, requestCert: true, rejectUnauthorized: false }),
   });
   const admits = (socket: TLSSocket): boolean => {
@@ -60,7 +64,10 @@ export function serverFor(https: Https | undefined, site: HttpOptions): HttpServ
   return server;
 }
 
-/** `Certificates` names the settings of a member. */
+/**
+ * Rewrites error messages of `Certificates`, which name a member's `tls.*` settings, to name the console's `https.*`
+ * settings.
+ */
 function ownNames(message: string): string {
   return message.replaceAll('tls.clients.ca', 'https.users.ca').replaceAll(/\btls\.(cert|key)(?=[) ])/g, 'https.$1');
 }
@@ -73,7 +80,7 @@ function withOwnNames<T>(run: () => T): T {
   }
 }
 
-/** Undefined if users do not sign in with certificates. */
+/** Returns the rules for signing in with certificates, or undefined if that is turned off. */
 export function usersOf(https: Https | undefined, env: Setting['env']): CertifiedUsers | undefined {
   if (https?.users === undefined) return undefined;
   const identities = new Identities(https.users.cluster, https.users.idForm);

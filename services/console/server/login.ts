@@ -1,4 +1,7 @@
-/** Who asks, and what they may do. The console calls members in its own name, so it must admit nobody whom they would give less. */
+/**
+ * Authenticates users and determines their rights. The console calls members with its own credentials, so it must not
+ * admit a user to whom the members would grant less access than they grant the console.
+ */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
@@ -9,28 +12,31 @@ import type { Right, StoreUser } from '../api/protocol.ts';
 import { Refusal } from './guard.ts';
 
 export interface User {
-  /** For the log. */
+  /** A description of the user for the log. */
   readonly name: string;
   readonly rights: readonly Right[];
 }
 
-/** Users who sign in with their certificates. */
+/** The rules for users who sign in with certificates. */
 export interface CertifiedUsers {
   readonly identities: Identities;
-  /** Whether the console itself sees no more than a reader. */
+  /**
+   * Whether users with a reader's certificate may sign in. True only if the console itself has no more access than a
+   * reader.
+   */
   readonly admitsReaders: boolean;
 }
 
 export interface LoginOptions {
   readonly rights: readonly Right[];
-  /** Default: drawn, unless users sign in with certificates. */
+  /** The sign-in token. If undefined, a random one is generated, unless users sign in with certificates. */
   readonly token: string | undefined;
   readonly users: CertifiedUsers | undefined;
 }
 
 export interface Login {
   readonly drawnToken: string | undefined;
-  /** Throws a Refusal with the status 401. */
+  /** Authenticates a request. Throws a Refusal with status 401 if that fails. */
   readonly userOf: (request: IncomingMessage) => User;
 }
 
@@ -54,7 +60,7 @@ export function loginOf({ rights, token: given, users }: LoginOptions): Login {
   return { drawnToken: isDrawn ? token : undefined, userOf };
 }
 
-/** The store checks this login, not the console. */
+/** Reads the store credentials from the request's header. The store verifies them; the console does not. */
 export function parseStoreUser({ headers }: IncomingMessage): StoreUser | undefined {
   const given = headers[STORE_USER_HEADER];
   if (typeof given !== 'string') return undefined;
@@ -75,7 +81,10 @@ function certified(socket: TLSSocket, users: CertifiedUsers): { name: string; is
   throw refusal(`this console does not admit ${name}${why}`);
 }
 
-/** Digests have equal lengths, so that the time of a comparison does not even tell the length of the token. */
+/**
+ * Tokens are compared by their hashes, which have equal length, so the comparison time does not reveal even the token's
+ * length.
+ */
 function digestOf(token: string): Buffer {
   return createHash('sha256').update(token).digest();
 }

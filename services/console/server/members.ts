@@ -1,4 +1,4 @@
-/** The view "members": configurations, quorums, every member, and the acts of an operator. */
+/** Routes of the Members view: configurations, quorums, member details, and operator actions. */
 import * as z from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
@@ -19,7 +19,7 @@ import { changes } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
-/** Between two questions for what a diagnosis does not have. */
+/** How long the data that a diagnosis lacks (configuration history and certificates) is cached. */
 const FACTS_MS = 2 * DEFAULT_TIMING.tickMs;
 
 const ID_RULE = 'must be a whole number from 1 to 65535';
@@ -49,7 +49,8 @@ const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 export function membersRoutes(setting: Setting): Routes<MembersApi> {
   const facts = memo(factsReader(setting), FACTS_MS);
   const survey = async (): Promise<Survey> => ({ ...(await facts()), ...(await setting.look()) });
-  // Every feed begins with a picture, and anybody who may look can begin hundreds in a second.
+  // Cache the view: every new feed starts by computing it, and any signed-in user can open hundreds of feeds per
+  // second.
   const picture = memo(async () => pictureOf(await survey()), 2 * DEFAULT_TIMING.heartbeatMs);
   return {
     'members.all': {

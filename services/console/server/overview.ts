@@ -12,7 +12,7 @@ import { memo } from '../../../shared/process/memo.ts';
 
 const LOOK_MS = DEFAULT_TIMING.tickMs / 2;
 
-/** One look at the cluster for all views and pages. */
+/** Returns a function that polls the cluster. Its result is cached briefly and shared by all views and pages. */
 export function liveLook(reached: Setting['reach']): Setting['look'] {
   const [asker, live] = [new Asker(), new Live()];
   return memo(async () => {

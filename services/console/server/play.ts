@@ -1,4 +1,7 @@
-/** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else disrupts. */
+/**
+ * Routes of the "Try to break it" view. Manual faults and tours exclude each other, because a tour's claims hold only
+ * if nobody else disrupts the cluster.
+ */
 import * as z from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
@@ -16,7 +19,7 @@ import type { Call, Routes, Setting } from './route.ts';
 import { memo } from '../../../shared/process/memo.ts';
 import { text } from './language.ts';
 
-/** How long the probe and a tour go on without a page. */
+/** How long the probe or a tour keeps running after the last page has closed. */
 const GRACE_MS = DEFAULT_TIMING.idleMs / 2;
 
 const NOTHING = z.strictObject({});
@@ -48,7 +51,7 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
   const follow = <T>(audience: Audience, look: () => Promise<T>) => ({
     kind: 'feed' as const,
     input: NOTHING,
-    // How often a page is told what is new. Members are asked less often.
+    // Check for changes to send at this interval. Members are polled less often, because their responses are cached.
     run: (_: Nothing, { signal }: Call) => audience.of(changes(2 * DEFAULT_TIMING.heartbeatMs, look, signal)),
   });
   return {
@@ -86,10 +89,13 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
   };
 }
 
-/** Acts that may wait for their turn. */
+/** The maximum number of queued actions. */
 const WAITING_MAX = 16;
 
-/** Makes acts that run one after the other, so that what one has checked still holds when it acts. `idle` waits for all of them. */
+/**
+ * Returns `act`, which builds routes that run one at a time, so that an action's checks still hold when it takes
+ * effect. `idle` waits for all queued actions.
+ */
 function inTurns(stopping: AbortSignal) {
   let last: Promise<unknown> = Promise.resolve();
   let waiting = 0;
@@ -113,7 +119,7 @@ function inTurns(stopping: AbortSignal) {
   return { act, idle: () => last };
 }
 
-/** A member that is slow must not fail a tour. */
+/** Returns the members for a tour, with the long timeout so that a slow member does not fail the tour. */
 async function stageOf(setting: Setting) {
   return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: setting.patienceMs }, { standbys: false });
 }
@@ -128,20 +134,23 @@ async function offersOf(setting: Setting): Promise<TourOffer[]> {
   );
 }
 
-/** Notices that no page looks any more, so that nothing goes on for nobody. */
+/**
+ * Counts the pages that follow a feed, and calls `onGone` when there have been none for a while, so that background
+ * work can stop.
+ */
 export class Audience {
   readonly #graceMs: number;
   readonly #onGone: () => void;
   #pages = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  /** `graceMs`: time for a reload, or for a look at another view. */
+  /** `graceMs` is how long to wait for a page to come back, for example after a reload or a visit to another view. */
   constructor(graceMs: number, onGone: () => void) {
     this.#graceMs = graceMs;
     this.#onGone = onGone;
   }
 
-  /** The same feed, counted while it is open. */
+  /** Passes a feed through, and counts it as a page while it is open. */
   async *of<T>(feed: AsyncIterable<T>): AsyncGenerator<T> {
     this.#pages++;
     this.expect();
@@ -153,7 +162,7 @@ export class Audience {
     }
   }
 
-  /** If no page looks now, one has the grace to come. */
+  /** Restarts the grace period if no page is following the feed. */
   expect(): void {
     clearTimeout(this.#timer);
     if (this.#pages === 0) this.#timer = setTimeout(this.#onGone, this.#graceMs).unref();

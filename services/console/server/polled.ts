@@ -1,7 +1,13 @@
-/** One look at the cluster for all pages: members are asked as often for a hundred pages as for one, and never for none. */
+/**
+ * Helpers for polling. The cluster is polled only while a page is open, and no more often for a hundred pages than for
+ * one.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Each call begins a look, but waits for it only if none has ended within `ms`. */
+/**
+ * Wraps a slow poll. Each call starts a new poll, but returns the previous result at once if that is less than `ms`
+ * old.
+ */
 export function lastKnown<T>(ms: number, look: () => Promise<T>): () => Promise<T> {
   let last: { readonly ended: Promise<T>; readonly atMs: number } | undefined;
   return () => {
@@ -14,7 +20,7 @@ export function lastKnown<T>(ms: number, look: () => Promise<T>): () => Promise<
   };
 }
 
-/** Looks every `ms`, and yields what differs from the look before. Ends with the signal. */
+/** Polls every `ms` until the signal aborts, and yields each result that differs from the previous one. */
 export async function* changes<T>(ms: number, look: () => Promise<T>, signal: AbortSignal): AsyncGenerator<T> {
   for (let sent = ''; !signal.aborted;) {
     const value = await look();

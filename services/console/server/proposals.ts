@@ -1,4 +1,4 @@
-/** The view "Proposals": the members' recent steps, joined into the story of each proposal. */
+/** Routes of the Proposals view, which joins the members' recent steps into the story of each proposal. */
 import * as z from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';

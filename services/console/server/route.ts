@@ -1,4 +1,4 @@
-/** What a view gives the server, and what it gets from it. */
+/** The types of API routes, and of the context that the server passes to them. */
 import type { ZodType } from 'zod';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Reach } from '../../../shared/ops/reach.ts';
@@ -6,42 +6,50 @@ import type { Recording } from '../../../shared/ops/trace/recording.ts';
 import type { Act, Feed, Query, Right, Role, StoreUser } from '../api/protocol.ts';
 import type { Look } from './overview/live.ts';
 
-/** The processes of a local cluster, which only their parent can hurt and bring back. */
+/** Controls the member processes of a local cluster, through their parent process. */
 export interface Processes {
   readonly signal: (role: Role, id: number, what: 'kill' | 'pause') => Promise<void>;
-  /** Lets a paused member go on, or starts one that was killed. */
+  /** Resumes a paused member, or restarts a killed one. */
   readonly revive: (role: Role, id: number) => Promise<void>;
-  /** Those that are killed or paused now. */
+  /** Lists the members that are currently paused or killed. */
   readonly hurt: () => Promise<readonly { role: Role; id: number; what: 'kill' | 'pause' }[]>;
 }
 
-/** What all views share, for as long as the console runs. */
+/** The state that all routes share for the lifetime of the console. */
 export interface Setting {
-  /** The members as they are now. Cheap: the answer is kept for a moment. Rejects where a recording is shown. */
+  /** Returns the members' current addresses, cached briefly. Rejects if the console shows a recording. */
   readonly reach: () => Promise<Reach>;
-  /** The one diagnosis of the cluster, from which all views speak. As cheap as `reach`. */
+  /** Returns the latest diagnosis of the cluster, cached briefly. All views use it, so they agree with each other. */
   readonly look: () => Promise<Look>;
-  /** The time limit of a request to a member for an act, a preview or a read of the store. `reach` has a shorter one, for looks. Milliseconds. */
+  /**
+   * The timeout of a call to a member for an action, a preview or a store read. `reach` has a shorter one, for polling.
+   */
   readonly patienceMs: number;
-  /** The console's environment, with its flags as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…, _SECRET, _USER, _PASSWORD. */
+  /**
+   * The console's environment, with its flags merged in as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…,
+   * _SECRET, _USER, _PASSWORD.
+   */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** What `synodctl trace --json` or the simulator wrote. It is shown instead of a cluster. */
+  /** A recording from `synodctl trace --json` or the simulator, which is shown instead of a cluster. */
   readonly recording?: Recording | undefined;
-  /** Only with `npm start`. */
+  /** Set only if `npm start` launched the console. */
   readonly processes?: Processes | undefined;
   readonly log: Log;
-  /** Comes when the console stops. */
+  /** Aborts when the console stops. */
   readonly stopping: AbortSignal;
-  /** `undo` runs after `stopping` has come, and the console waits for it: for faults that must not outlive the console. */
+  /**
+   * Registers a cleanup, such as healing injected faults. It runs after `stopping` has aborted, and the console waits
+   * for it.
+   */
   readonly onStop?: (undo: () => Promise<unknown>) => void;
 }
 
 export interface Call {
-  /** Comes when the page has gone. */
+  /** Aborts when the client disconnects. */
   readonly signal: AbortSignal;
-  /** The user, for the log. */
+  /** A description of the user for the log. */
   readonly who: string;
-  /** The user as whom the page has logged in to the stores. It takes the place of the console's own. */
+  /** The store credentials that the page sent. They override the console's own store user. */
   readonly storeUser?: StoreUser | undefined;
 }
 
@@ -55,8 +63,9 @@ type Route<Of> =
         : never;
 
 /**
- * The server checks the right and the input before `run`, and takes the next value of a feed only when the page has room for it. It logs the
- * input of an act, without fields whose names have `value`, `text`, `password` or `secret` in them.
+ * The handlers for a part of the API. The server checks the right and the input before it calls `run`, and pulls a
+ * feed's next value only when the client can take it. It logs each action's input, except fields whose names contain
+ * `value`, `text`, `password` or `secret`.
  */
 export type Routes<Part> = { readonly [Name in keyof Part]: Route<Part[Name]> };
 

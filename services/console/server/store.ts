@@ -17,7 +17,7 @@ import type { OpenStore } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
 import { memo } from '../../../shared/process/memo.ts';
 
-/** Only the size of a request limits the length of a key. */
+/** Keys need no length limit here, because the size of the request is limited. */
 const part = z.string();
 const key = part.min(1, 'must not be empty');
 const revision = z.int().min(0);

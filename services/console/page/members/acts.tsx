@@ -1,6 +1,7 @@
 /**
- * The dialogs of the acts. Any web site can open a link, so a link only fills in the form: nothing is sent before a click, and the address of
- * a new acceptor, which the cluster calls with its credentials, is never taken from a link.
+ * The dialogs for operator actions. Any web site can open a link, so a link only fills in the form, and nothing is sent
+ * before a click. A new acceptor's address is never taken from a link, because the cluster connects to it with its
+ * credentials.
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
@@ -20,7 +21,7 @@ const CLOSED = { act: undefined, id: undefined, quorum: undefined, log: undefine
 
 export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
   const { act } = useAddress().params;
-  /** The number of the configuration that this page has had agreed. */
+  /** The number of the configuration that the user's last change created. */
   const [made, setMade] = useState<number>();
   if (act === 'move') return <MoveDialog cluster={cluster} />;
   const verb = VERBS.find((each) => each === act);
@@ -30,7 +31,10 @@ export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
   );
 }
 
-/** The preview of exactly this wish, once it was asked for. It is never renewed unasked: one confirms what one has read. */
+/**
+ * Fetches the preview of a request on demand, and hides it when the request changes. It is never refreshed
+ * automatically, so the user confirms exactly what they have read.
+ */
 function usePreview<Wish, Value>(wish: Wish | undefined, previewOf: (wish: Wish) => Promise<Value>): Previewing<Value> {
   const key = JSON.stringify([wish]);
   const [last, setLast] = useState<Loaded<Value> & { key: string }>();
@@ -72,7 +76,7 @@ function ChangeDialog({ verb, cluster, onMade }: ChangeProps): VNode {
   const preview = usePreview(wish, (wished) => request('members.preview', wished));
   const { value } = preview;
   const standbys = cluster.members.filter((row) => row.standby !== undefined && String(row.id) === id);
-  // A link must not put words into the console's mouth.
+  // Show the id only if it is a number, so that a crafted link cannot inject text into the dialog.
   const [title, hint] = wordsOf(verb, /^\d{1,9}$/.exec(id ?? '')?.[0] ?? '');
   const stays = t('as it is');
   return (
@@ -247,7 +251,7 @@ function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
 }
 
 interface FieldProps {
-  /** Of its parameter in the address. */
+  /** The name of the URL parameter that the field edits. */
   readonly name: string;
   readonly label: string;
   readonly placeholder?: string | undefined;
@@ -270,9 +274,9 @@ function Field({ name, label, placeholder }: FieldProps): VNode {
 
 interface PreviewedProps {
   readonly preview: Previewing<Preview>;
-  /** Below the changes and the risks. */
+  /** Extra content below the changes and the risks. */
   readonly more?: ComponentChildren;
-  /** The fields. */
+  /** The form's input fields. */
   readonly children: ComponentChildren;
 }
 

@@ -1,4 +1,4 @@
-/** The configuration with its history and its last change, and who leads. */
+/** The cards that show the configuration, its history, the progress of its last change, and the leaders. */
 import type { VNode } from 'preact';
 import type { ChangeProgress, Members, PastConfiguration } from '../../api/members.ts';
 import { useAddress } from '../address.ts';
@@ -70,7 +70,10 @@ interface NoticeProps {
   readonly onClose: () => void;
 }
 
-/** How a change goes on, for whoever made it. It stays in the window, wherever the button for the change was. */
+/**
+ * A floating card that shows the progress of a change to the user who made it. It stays visible wherever the page is
+ * scrolled.
+ */
 export function ChangeNotice({ number, cluster: { history, progress }, onClose }: NoticeProps): VNode {
   const isReported = progress !== undefined && (history[0]?.number ?? 0) >= number;
   const close = (

@@ -1,4 +1,4 @@
-/** All that one member says of itself. */
+/** The detail page of one member. */
 import { Fragment } from 'preact';
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberDetail } from '../../api/members.ts';

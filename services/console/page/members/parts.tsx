@@ -1,4 +1,4 @@
-/** Small parts that several cards of this view share. */
+/** Small components that several cards of the Members view share. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberRow, Verb } from '../../api/members.ts';
 import { keyOf } from '../../api/overview.ts';
@@ -12,7 +12,7 @@ import { count, moment, size } from '../units.ts';
 
 export const NONE = '–';
 
-/** Its notes, and then its injected faults. */
+/** Renders a member's notes, followed by its injected faults. */
 export function notesOf({ notes, faults }: Pick<MemberRow, 'notes' | 'faults'>): VNode[] {
   return [
     ...notes.map((note) => <Quote key={note}>{note}</Quote>),
@@ -25,7 +25,7 @@ export function notesOf({ notes, faults }: Pick<MemberRow, 'notes' | 'faults'>):
   ];
 }
 
-/** `at`: the address of a standby. */
+/** A link to a member's detail page. `at` selects a standby by its address. */
 export function MemberLink({
   role,
   id,
@@ -38,7 +38,10 @@ export function MemberLink({
   );
 }
 
-/** Words beside it must say the same. `health`: only a problem gets a colour. */
+/**
+ * A progress bar, coloured only if `health` shows a problem. It is hidden from screen readers, so the text next to it
+ * must give the same information.
+ */
 export function Bar({
   part,
   of,

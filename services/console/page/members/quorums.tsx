@@ -1,4 +1,7 @@
-/** The quorums with their what-if, and the losses that are survived just now. */
+/**
+ * The cards that show the quorums (with a what-if for lost acceptors) and the losses that the cluster can currently
+ * survive.
+ */
 import type { VNode } from 'preact';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
 import type { Health, Told } from '../../api/protocol.ts';
@@ -15,7 +18,7 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
   const lost = now.seats.map(({ id }) => id).filter((id) => ticked.includes(String(id)));
   const asked = useQuery('members.whatIf', lost.length === 0 ? null : { lost }, JSON.stringify(now));
   const picture = lost.length === 0 ? now : asked.value;
-  // The picture before stays, greyed, until the answer is there.
+  // Keep showing the previous result, greyed out, until the new one arrives.
   const { seats, columns, phases } = useKept(picture) ?? now;
   const stale = picture === undefined ? 'stale' : '';
   const toggle = (id: number): void =>

@@ -1,4 +1,4 @@
-/** One table for each role. Their columns have fixed widths, so that live numbers move nothing. */
+/** The member tables, one per role. Columns have fixed widths, so that changing numbers do not shift the layout. */
 import { Fragment } from 'preact';
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberRow, Members, Verb } from '../../api/members.ts';
@@ -74,7 +74,7 @@ interface RowsProps {
   readonly label: string;
   readonly rows: readonly MemberRow[];
   readonly hasTls: boolean;
-  /** The columns of this role. */
+  /** The two columns that are specific to this role. */
   readonly first: Column;
   readonly last: Column;
 }

@@ -1,4 +1,4 @@
-/** The view "members": who the cluster is, what it survives, and how an operator changes it. */
+/** The Members view: the cluster's members, the failures that it survives, and the operator's actions. */
 import type { VNode } from 'preact';
 import type { Members } from '../../api/members.ts';
 import { keyOf } from '../../api/overview.ts';

@@ -1,4 +1,4 @@
-/** Who leads what, and what waits. */
+/** The overview's lists of logs with their leaders, and of waiting proposals and slots. */
 import type { VNode } from 'preact';
 import type { Overview, Some } from '../../api/overview.ts';
 import { said, t } from '../language.ts';

@@ -1,4 +1,4 @@
-/** Who hears whom. A cell is one direction: from the member of its row to the member of its column. */
+/** The connectivity matrix. Each cell shows whether messages from its row's member reach its column's member. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../api/overview.ts';
@@ -11,9 +11,9 @@ import { duration } from '../units.ts';
 
 interface MatrixProps {
   readonly overview: Pick<Overview, 'members' | 'hearings'>;
-  /** Makes a button of each cell between members that talk to each other. */
+  /** If set, each cell of two members that exchange messages becomes a button. */
   readonly onCell?: ((from: Who, to: Who) => void) | undefined;
-  /** Whether this direction is cut on purpose. */
+  /** Whether an injected fault cuts this direction. */
   readonly isCut?: ((from: Who, to: Who) => boolean) | undefined;
 }
 
@@ -39,7 +39,7 @@ function wordsOf({ from, to, state, roundTripMs }: Hearing): string {
   return roundTripMs === undefined ? words : `${words}, ${t('round trip')} ${duration(roundTripMs)}`;
 }
 
-/** Rows and columns that a key moves by. */
+/** The row and column offset for each arrow key. */
 const ARROWS: Readonly<Record<string, readonly [number, number]>> = {
   ArrowUp: [-1, 0],
   ArrowDown: [1, 0],
@@ -68,7 +68,7 @@ function pairOf({ from, to }: Pick<Hearing, 'from' | 'to'>): string {
 
 interface CellProps extends Omit<MatrixProps, 'overview'> {
   readonly hearing: Hearing;
-  /** The Tab key stops at one cell only. */
+  /** True for the single cell at which the Tab key stops. */
   readonly isStop: boolean;
   readonly onFocus: () => void;
 }

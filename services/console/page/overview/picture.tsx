@@ -1,4 +1,4 @@
-/** The members by role, in the order in which a value passes them, and the quorum. */
+/** The diagram of members, grouped by role in the order in which a value passes through them, with the quorum bar. */
 import type { ComponentChildren, VNode } from 'preact';
 import { keyOf } from '../../api/overview.ts';
 import type { MemberState, Overview, Quorum } from '../../api/overview.ts';
@@ -10,7 +10,7 @@ import { useSession } from '../session.ts';
 
 interface PictureProps {
   readonly overview: Pick<Overview, 'members' | 'quorum'>;
-  /** Controls at the foot of a member's tile. */
+  /** Renders controls at the bottom of a member's tile. */
   readonly tools?: ((member: MemberState) => ComponentChildren) | undefined;
 }
 
@@ -56,7 +56,10 @@ function Tile({ member, tools }: { readonly member: MemberState; readonly tools:
   );
 }
 
-/** One seat for each acceptor, filled from the left by those that can vote. The bar must reach the mark. */
+/**
+ * The quorum bar: one segment per acceptor, filled from the left for each that can vote. A mark shows how many are
+ * needed.
+ */
 function Votes({ quorum: { health, acceptors, voting, needed, words } }: { readonly quorum: Quorum }): VNode {
   return (
     <div class={`ov-quorum ${health}`}>

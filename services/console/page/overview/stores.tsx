@@ -1,4 +1,4 @@
-/** Each store by its name: its group, how large and how busy it is, and what is wrong with it. */
+/** The table of stores, with each store's group, size, request rates and problems. */
 import type { VNode } from 'preact';
 import type { Some, StoreLine } from '../../api/overview.ts';
 import { linkTo } from '../address.ts';

@@ -1,4 +1,4 @@
-/** The answer to the first question, and who is to blame. */
+/** The banner that says whether clients can read and write, and the list of problems. */
 import type { VNode } from 'preact';
 import { keyOf } from '../../api/overview.ts';
 import type { Overview, Since, Trouble, Verdict } from '../../api/overview.ts';
@@ -9,7 +9,7 @@ import { Shape, State } from '../parts/state.tsx';
 import { useSession } from '../session.ts';
 import { andMore, clock, duration } from '../units.ts';
 
-/** Its title is an h2. Screen readers hear it when it changes. */
+/** The banner. It is a live region with an h2 title, so screen readers announce its changes. */
 export function VerdictBanner({ verdict }: { readonly verdict: Verdict }): VNode {
   return (
     <div class={`ov-verdict ${verdict.health}`} role="status">
@@ -22,7 +22,7 @@ export function VerdictBanner({ verdict }: { readonly verdict: Verdict }): VNode
   );
 }
 
-/** `for 12 s`, with the time of day as its tooltip. */
+/** Shows how long a condition has lasted (`for 12 s`), with its start time as a tooltip. */
 export function Lasting({ since, atMs }: { readonly since: Since; readonly atMs: number }): VNode {
   const ms = Math.max(0, atMs - since.sinceMs);
   const long = ms < 10_000 ? `${Math.floor(ms / 1_000)} s` : duration(ms);

@@ -1,4 +1,4 @@
-/** The overview: can clients read and write, and which member has a problem. */
+/** The Overview: whether clients can read and write, and which member has a problem. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Overview } from '../../api/overview.ts';
@@ -18,14 +18,15 @@ export function OverviewView(): VNode {
   const { params } = useAddress();
   const wanted = Number(params['at'] ?? NaN);
   const at = useSession().source === 'recording' && wanted >= 0 && Number.isFinite(wanted) ? wanted : undefined;
-  // The server works through a whole recording for each moment, so the next one is asked for only after the answer.
+  // Request the next moment only after the previous response, because the server processes the whole recording for each
+  // request.
   const [asked, setAsked] = useState(at);
   const { value, failure } = useFeed('overview', { at: asked });
   const isAnswered = (value ?? failure) !== undefined;
   useEffect(() => {
     if (isAnswered) setAsked(at);
   }, [at, asked, isAnswered]);
-  // While the slider moves, the moment before stays until the next has come.
+  // While the slider moves, keep showing the previous moment until the next one arrives.
   const kept = useKept(value);
   return (
     <>
@@ -86,7 +87,7 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
   );
 }
 
-/** Chooses the moment of a recording. */
+/** The slider that selects a moment of a recording. */
 function Moment({ lengthMs, at = lengthMs }: { readonly lengthMs: number; readonly at: number | undefined }): VNode {
   const { set } = useAddress();
   const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`;

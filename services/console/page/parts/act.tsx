@@ -9,18 +9,21 @@ import { dismiss, notify } from './notice.tsx';
 
 interface ConfirmProps {
   readonly title: string;
-  /** The words on the button that does it. */
+  /** The label of the confirm button. */
   readonly label: string;
-  /** Undefined while it cannot be done, as before its preview is there. */
+  /** Performs the action. Undefined while that is not possible yet, for example before the preview has arrived. */
   readonly run: (() => Promise<unknown>) | undefined;
   readonly onClose: () => void;
-  /** What it waits for, if that can take long. */
+  /** A message to show while a slow action runs. */
   readonly waiting?: string;
-  /** What it means. */
+  /** An explanation of what the action will do. */
   readonly children: ComponentChildren;
 }
 
-/** Asks once before an act. It closes when the act is done, and stays with the cause when it fails. If it was closed before, the frame shows the cause. */
+/**
+ * A confirmation dialog for an action. It closes on success, and stays open with the error on failure. If the user has
+ * already closed it, the error appears as a notice instead.
+ */
 export function Confirm({ title, label, run, onClose, waiting, children }: ConfirmProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
@@ -66,17 +69,20 @@ interface ActButtonProps {
   readonly right: Right;
   readonly onClick: () => void;
   readonly class?: string;
-  /** For screen readers, where many buttons have the same words. */
+  /** A label for screen readers, for when many buttons have the same text. */
   readonly label?: string;
   readonly children: ComponentChildren;
 }
 
-/** A button that is off, and says why, where the user lacks the right. The server checks again. */
+/**
+ * A button for an action. If the user lacks the right, it looks disabled and explains why. The server checks the right
+ * as well.
+ */
 export function ActButton({ right, onClick, class: name, label, children }: ActButtonProps): VNode {
   const { rights } = useSession();
   const may = rights.includes(right);
   const why = t('This needs the right "{right}": see --allow of the console.', { right });
-  // A title alone reaches neither a keyboard nor a finger.
+  // Show the reason on a click too, because keyboard and touch users cannot see a tooltip.
   const refuse = (): void =>
     notify(t('Not allowed'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none', isOwn: true });
   return (

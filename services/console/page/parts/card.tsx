@@ -9,7 +9,7 @@ import { State } from './state.tsx';
 
 interface CardProps {
   readonly title: ComponentChildren;
-  /** One sentence on how to read it. */
+  /** One sentence that explains how to read the card. */
   readonly hint?: string;
   /** Controls beside the title. */
   readonly tools?: ComponentChildren;
@@ -31,7 +31,7 @@ export function Card({ title, hint, tools, class: name = '', children }: CardPro
   );
 }
 
-/** What is too wide for a small screen scrolls in here, by keyboard too. */
+/** A container that scrolls horizontally, also by keyboard, when its content is too wide for the screen. */
 export function Scroll({ label, children }: { readonly label: string; readonly children: ComponentChildren }): VNode {
   return (
     <div class="scroll" role="group" aria-label={label} tabIndex={0}>
@@ -54,7 +54,10 @@ const TRANSLATED_CODES = [
   'DEADLINE_EXCEEDED',
 ] as const;
 
-/** What members and the server say of a failure is English, so the Chinese page goes by its code. */
+/**
+ * Shows why a request failed. Error messages from members and the server are in English, so the Chinese page adds a
+ * sentence for the error code. In English that sentence is empty.
+ */
 function Cause({ failure: { code, message, isOwn } }: { readonly failure: Failure }): VNode {
   if (isOwn === true) return <State health="bad">{message}</State>;
   return (
@@ -67,9 +70,9 @@ function Cause({ failure: { code, message, isOwn } }: { readonly failure: Failur
 
 interface FailedProps {
   readonly failure: Failure;
-  /** What has failed, where nothing else says so. */
+  /** Names what failed, for when the context does not make it clear. */
   readonly title?: string;
-  /** The request was to change something, so its outcome matters. */
+  /** True if the request was meant to change something. The message then says whether it may have taken effect. */
   readonly isAct?: boolean;
 }
 
@@ -87,7 +90,7 @@ export function Failed({ failure, title, isAct = false }: FailedProps): VNode {
   );
 }
 
-/** Draws an answer once it is there. One that is out of date stays, greyed, and says so. */
+/** Renders a response once it has arrived. A stale one stays visible, greyed out and marked as out of date. */
 export function Await<T>({
   loaded,
   children,

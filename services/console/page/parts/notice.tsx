@@ -1,4 +1,7 @@
-/** The outcomes of acts that have no dialog, or none any more. They belong to the frame, so that they outlast the view (R15). */
+/**
+ * R15: shows the failures of actions that have no dialog, or whose dialog was closed. Notices belong to the page's
+ * frame, so they stay when the view changes.
+ */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
@@ -8,10 +11,10 @@ import { onToken } from '../token.ts';
 import { Failed } from './card.tsx';
 
 interface Notice {
-  /** Names the act. A notice replaces one with the same title. */
+  /** The action's name. A new notice replaces an earlier one with the same title. */
   readonly title: string;
   readonly failure: Failure;
-  /** As for `Failed`. */
+  /** True if the request was meant to change something, so that the notice reports its outcome. */
   readonly isAct: boolean;
 }
 
@@ -35,7 +38,10 @@ export function dismiss(title: string): void {
   show(notices.filter((each) => each.title !== title));
 }
 
-/** For an act without a question of its own. Its success ends the notice of an earlier try. */
+/**
+ * Reports the result of an action that has no confirmation dialog. A failure shows a notice, and a success removes the
+ * notice of an earlier attempt.
+ */
 export function attempt(title: string, act: Promise<unknown>): void {
   act.then(
     () => dismiss(title),

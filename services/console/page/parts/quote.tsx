@@ -2,7 +2,10 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { isChinese, t } from '../language.ts';
 
-/** What a member or the system said itself. That is English, so the Chinese page shows it only on request. */
+/**
+ * Shows an original message from a member or the operating system. Such messages are in English, so the Chinese page
+ * hides them behind a button.
+ */
 export function Quote({ children }: { readonly children: string | undefined }): VNode | null {
   const [isOpen, setIsOpen] = useState(false);
   if (children === undefined || children === '') return null;

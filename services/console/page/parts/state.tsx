@@ -10,7 +10,10 @@ const SHAPES: Readonly<Record<Health, string>> = {
   unknown: 'M8 .5.5 8 8 15.5 15.5 8Zm0 2.3L13.2 8 8 13.2 2.8 8Z',
 };
 
-/** The shape of a health, in its colour. It is hidden from screen readers: words beside it must say the same. */
+/**
+ * The coloured icon of a health level. It is hidden from screen readers, so the text next to it must give the same
+ * information.
+ */
 export function Shape({ health }: { readonly health: Health }): VNode {
   return (
     <svg class={`shape ${health}`} viewBox="0 0 16 16" aria-hidden="true">
@@ -19,7 +22,7 @@ export function Shape({ health }: { readonly health: Health }): VNode {
   );
 }
 
-/** Colour, shape and words that say the same thing. */
+/** Shows a health level as a coloured icon with text. */
 export function State({ health, children }: { readonly health: Health; readonly children: ComponentChildren }): VNode {
   return (
     <span class={`state ${health}`}>

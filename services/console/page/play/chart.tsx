@@ -1,9 +1,12 @@
-/** The messages of a scene: a lane for each member, time runs down, and the words stand beside the lanes. */
+/**
+ * The message-sequence chart of a tour's scene. Each member has a vertical lane, time runs downwards, and each row's
+ * text is next to the lanes.
+ */
 import type { VNode } from 'preact';
 import type { ChartRow, TourScene } from '../../api/play.ts';
 import { said, t } from '../language.ts';
 
-/** Pixels. */
+/** The lane width and the arrowhead size, in pixels. */
 const LANE = 30;
 const ARROW = 8;
 

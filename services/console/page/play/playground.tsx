@@ -1,4 +1,7 @@
-/** Faults by hand. It asks once; after that, a click is a fault, and a second click heals it. */
+/**
+ * The playground for manual fault injection. After one confirmation, a click injects a fault and a second click heals
+ * it.
+ */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../api/overview.ts';
@@ -21,7 +24,10 @@ import { andMore, clock, minutes } from '../units.ts';
 import { Task } from './task.tsx';
 import { RunningTour, Tours } from './tour.tsx';
 
-/** The user has said yes. It holds until the page is loaded again, and no link carries it. */
+/**
+ * Whether the user has confirmed. This lasts until the page is reloaded, and is not in the URL, so a link cannot set
+ * it.
+ */
 let isArmed = false;
 
 interface Hands {
@@ -41,7 +47,7 @@ export function PlaygroundView(): VNode {
 }
 
 function Ground({ play }: { readonly play: Playground }): VNode {
-  /** The click that waits for the user's yes. */
+  /** The action that is waiting for the user's confirmation. */
   const [asked, setAsked] = useState<Hurt | 'start'>();
   const heal = (id?: string): void => attempt(t('Heal'), request('play.heal', { id }));
   const hurt = (what: Hurt): void =>
@@ -95,7 +101,7 @@ interface ArmProps {
 function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
   const name = said(useSession().name);
   const arm = async (): Promise<void> => {
-    // Somebody else may be in the middle of the task.
+    // Do not restart a running probe unless asked to, because another user may be in the middle of the task.
     if (!isProbing || asked === 'start') await request('play.start', {});
     isArmed = true;
     if (asked !== 'start') await request('play.hurt', asked);

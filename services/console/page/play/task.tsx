@@ -1,4 +1,4 @@
-/** The first task: a switch for each acceptor, and beside it that acceptor's votes, second by second. */
+/** The introductory task: a switch for each acceptor, next to a timeline of its votes. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Who } from '../../api/overview.ts';
 import { BEATS_MAX, PROBE_LOG, TASK_STEPS } from '../../api/play.ts';
@@ -63,7 +63,10 @@ export function Task({ play, switchOf }: TaskProps): VNode {
   );
 }
 
-/** Screen readers get the same from the outcome and the story. */
+/**
+ * One row of the timeline. It is hidden from screen readers, which get the same information from the outcome and the
+ * history.
+ */
 function Strip({
   beats,
   children,

@@ -1,4 +1,4 @@
-/** The guided tours: the demonstrations of `synodctl demo`, one scene for each Next. */
+/** The guided tours, which play the demonstrations of `synodctl demo` one scene per click on Next. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Tour, TourName, TourScene } from '../../api/play.ts';
@@ -27,7 +27,7 @@ function isRunning(tour: Tour | null): tour is Tour {
   return tour?.state === 'playing' || tour?.state === 'waiting';
 }
 
-/** `version`: the offers are asked for again when it changes. */
+/** The list of available tours. It is fetched again whenever `version` changes. */
 export function Tours({ version }: { readonly version: unknown }): VNode {
   const offers = useQuery('tours', {}, version);
   return (
@@ -60,7 +60,7 @@ function StopButton(): VNode {
   );
 }
 
-/** For the pages that a running tour keeps from working: the way back to it, and the way to end it. */
+/** Shown on pages that a running tour blocks. It links to that tour, and has a button to stop it. */
 export function RunningTour({ name }: { readonly name: TourName }): VNode {
   return (
     <div class="card row">
@@ -87,7 +87,7 @@ export function TourView({ name }: { readonly name: TourName }): VNode {
 function Played({ name, last }: { readonly name: TourName; readonly last: Tour | null }): VNode {
   const offer = useQuery('tours', {}, isRunning(last)).value?.find((each) => each.name === name);
   const tour = last?.name === name ? last : null;
-  // A new step must not begin below the window.
+  // Scroll each new scene into view.
   useEffect(() => {
     if (isRunning(tour)) document.querySelector('.pl-scene:last-of-type')?.scrollIntoView({ block: 'start' });
   }, [tour?.scenes.length]);
@@ -176,7 +176,7 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
   const [isAsking, setIsAsking] = useState(false);
   const cluster = said(useSession().name);
   const runs: boolean = isRunning(tour);
-  // A refusal may have passed, so it leaves the button on. The server checks again.
+  // Keep the button enabled despite a refusal, whose cause may be gone by now. The server checks again.
   const isOff = tour?.state === 'playing';
   const goOn = (): void => {
     if (isOff) return;

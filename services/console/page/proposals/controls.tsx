@@ -1,4 +1,4 @@
-/** The filters, and the buttons that move through time. All of them only change the address. */
+/** The filters and navigation buttons of the Proposals view. They only change the URL. */
 import type { VNode } from 'preact';
 import type { Listing } from '../../api/proposals.ts';
 import { useAddress } from '../address.ts';
@@ -22,7 +22,7 @@ function Choice({
 }): VNode {
   const { params, set } = useAddress();
   const value = params[name] ?? '';
-  // A link may name what is not on offer.
+  // The URL may name a value that is not among the options; add it, so that the selection is visible.
   const linked: Options = value === '' || options.some(([each]) => each === value) ? [] : [[value, value]];
   const all: Options = [['', t('all')], ...options, ...linked];
   return (

@@ -3,7 +3,7 @@ import { useRef, useState } from 'preact/hooks';
 interface Held<T> {
   readonly shown: T;
   readonly isHeld: boolean;
-  /** For the element that holds it. */
+  /** Event handlers for the element that displays the value. */
   readonly handlers: {
     readonly onPointerEnter: () => void;
     readonly onPointerLeave: () => void;
@@ -13,14 +13,15 @@ interface Held<T> {
 }
 
 /**
- * A live value stands still under the pointer or the focus, so that a link opens what it showed. `query` names what the value answers: the
- * answer to another query is shown at once. Undefined: the value is not live.
+ * Freezes a live value while the pointer or the focus is on its element, so that a link does not change just before the
+ * click. `query` identifies the request that produced the value: when it changes, the new value is shown at once. Pass
+ * undefined for a value that is not live.
  */
 export function useHeld<T>(newest: T, query: string | undefined): Held<T> {
   const [isPointed, setIsPointed] = useState(false);
   const [focused, setFocused] = useState<Node>();
   const kept = useRef({ query, value: newest });
-  // An element that is removed may lose the focus without an event.
+  // Check `isConnected`, because a removed element can lose the focus without firing an event.
   const isHeld = query !== undefined && (isPointed || focused?.isConnected === true);
   if (!isHeld || kept.current.query !== query) kept.current = { query, value: newest };
   const handlers: Held<T>['handlers'] = {

@@ -1,4 +1,4 @@
-/** The pictures of a proposal: large with names and arrows, and as a strip for the list. */
+/** The two diagrams of a proposal: a large one with labels and arrows, and a small strip for the list. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Proposal, Row, Step } from '../../api/proposals.ts';
@@ -8,7 +8,7 @@ import { MemberName } from '../parts/state.tsx';
 import { duration } from '../units.ts';
 import { placeSteps } from './layout.ts';
 
-/** Pixels: the height of a lane, and the room for the first and the last name. */
+/** The height of a lane, and the margin for the first and last label, in pixels. */
 const LANE = 50;
 const MARGIN = 34;
 
@@ -21,7 +21,7 @@ const MARKS: Readonly<Record<Step['shape'], string>> = {
 
 interface LanesProps {
   readonly proposal: Proposal;
-  /** Index of the step that is looked at; later ones are faint. */
+  /** The index of the selected step. Later steps are drawn faintly. */
   readonly current?: number | undefined;
 }
 
@@ -95,7 +95,7 @@ const ORIGIN: Point = { x: 0, y: 0 };
 interface MarkProps {
   readonly step: Step;
   readonly at: Point | undefined;
-  /** The mark before it in its lane. */
+  /** The x of the previous mark in the same lane. */
   readonly beforeX: number | undefined;
   readonly isCurrent: boolean;
 }
@@ -127,7 +127,7 @@ function railOf(points: readonly Point[]): string {
   return `M${x} ${y}H${points.at(-1)?.x ?? x}`;
 }
 
-/** A line that ends in a head just before its mark. */
+/** Returns the SVG path of an arrow that ends just short of its target mark. */
 function arrowOf(from = ORIGIN, to = ORIGIN): string {
   const angle = Math.atan2(to.y - from.y, to.x - from.x);
   const back = (length: number, turn = 0): string =>
@@ -137,7 +137,10 @@ function arrowOf(from = ORIGIN, to = ORIGIN): string {
 
 const STRIP_ROLES = ['proposer', 'acceptor', 'learner'] as const;
 
-/** One lane for each role. `spanMs`: the time at the right edge; later steps are drawn there. */
+/**
+ * The small diagram, with one lane per role. `spanMs` is the time at the right edge; later steps are drawn at that
+ * edge.
+ */
 export function Strip({ strip, spanMs }: { readonly strip: Row['strip']; readonly spanMs: number }): VNode {
   const xOf = (ms: number): string => (2 + 196 * Math.min(1, ms / spanMs)).toFixed(1);
   return (

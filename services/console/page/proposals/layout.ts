@@ -1,16 +1,17 @@
-/** Where the steps of a proposal are drawn. All lengths are pixels. */
+/** Computes the horizontal positions of a proposal's steps. All lengths are in pixels. */
 import type { Step } from '../../api/proposals.ts';
 
-/** Between two marks in one lane, and along an arrow. */
+/** The minimum distance between two marks in one lane (`NAMED`), and between the two ends of an arrow (`ARROW`). */
 const NAMED = 68;
 const ARROW = 16;
 
 /**
- * The x of each step, from 0 to `width` or, if they do not fit, beyond. A step is where its time puts it, unless it has to move right to
- * leave room for the step before it or for the arrow that leads to it. All later steps move with it, so that their order stays.
+ * Returns the x of each step, between 0 and `width` if they fit, and beyond that otherwise. A step is placed by its
+ * time, but moves right if needed to leave room for the previous step or an incoming arrow. All later steps move with
+ * it, which preserves their order.
  */
 export function placeSteps(steps: readonly Step[], width: number): number[] {
-  // The root of each wait: a long one still stands out, and leaves room for the short ones.
+  // Scale each gap by its square root, so that a long wait still stands out but leaves room for the short ones.
   let sum = 0;
   const times = steps.map(({ ms }, at) => (sum += Math.sqrt(Math.max(0, ms - (steps[at - 1]?.ms ?? 0)))));
   let [low, high] = [0, width / Math.max(0.001, sum)];

@@ -1,4 +1,4 @@
-/** The view "Proposals": one proposal drawn large, the newest ones as a list, and what else happened. */
+/** The Proposals view: a large diagram of one proposal, a list of the newest proposals, and other notable events. */
 import type { VNode } from 'preact';
 import { OUTCOMES } from '../../api/proposals.ts';
 import type { Filter, Listing, Notice, Proposal, Row } from '../../api/proposals.ts';
@@ -46,7 +46,7 @@ function AllProposals(): VNode {
   const isCluster = useSession().source === 'cluster';
   const query = isCluster && filter.at === undefined ? JSON.stringify(filter) : undefined;
   const kept = useKept(value && { value, query });
-  // The rows of another filter must not stand in for those that cannot be had.
+  // On a failure, do not keep showing the rows of the previous filter.
   const listing = failure === undefined ? kept?.value : value;
   return (
     <>
@@ -83,7 +83,7 @@ function AllProposals(): VNode {
   );
 }
 
-/** The filter of a live answer, for `useHeld`. */
+/** `query` identifies the filter that produced a live value; see `useHeld`. */
 interface Queried {
   readonly query: string | undefined;
 }
@@ -134,7 +134,10 @@ function Empty({ isIdle, told, folded }: NonNullable<Listing['empty']> & Pick<Li
   );
 }
 
-/** The time at the right edge of all strips: a round number that holds most of them, so that one slow row does not flatten the rest. */
+/**
+ * Returns the time scale of all strips: a round number that fits about 70% of the rows, so that one slow row does not
+ * squash the rest.
+ */
 function spanOf(rows: readonly Row[]): number {
   const spans = rows.map(({ strip }) => Math.max(0, ...Object.values(strip).flat())).sort((a, b) => a - b);
   const most = Math.max(1, spans[Math.floor(spans.length * 0.7)] ?? 0);
@@ -223,7 +226,7 @@ function List({
   );
 }
 
-/** Without `spanMs`, the longest step stands in the place of the strip. */
+/** One row of the list. If `spanMs` is undefined, it names the slowest step instead of drawing a strip. */
 function Line({
   row,
   spanMs,

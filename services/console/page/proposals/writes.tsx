@@ -1,4 +1,4 @@
-/** The changes of keys that a slot of a store has made. */
+/** Shows the key changes that a slot of a store's log made. */
 import type { VNode } from 'preact';
 import type { Row, Write } from '../../api/proposals.ts';
 import { linkTo } from '../address.ts';
@@ -8,7 +8,7 @@ import { count } from '../units.ts';
 
 type Listed = NonNullable<Row['writes']>;
 
-/** `put greeting rev. 17`. `link`: where its key leads. */
+/** One change, such as `put greeting rev. 17`. If `link` is given, the key links there. */
 function Change({
   write: { key, isCut, deleted, revision },
   link,
@@ -31,7 +31,7 @@ function Change({
   );
 }
 
-/** For a row: the newest, and whether there are more. */
+/** A summary for a list row: the newest change, and whether there are more. */
 export function FirstWrite({ writes: { list, hasMore } }: { readonly writes: Listed }): VNode {
   const [write, ...rest] = list;
   return (
@@ -42,7 +42,7 @@ export function FirstWrite({ writes: { list, hasMore } }: { readonly writes: Lis
   );
 }
 
-/** Each leads to the value that it put, or deleted. */
+/** The full list of changes. Each links to the value that it wrote or deleted. */
 export function Writes({ writes: { store, list, hasMore } }: { readonly writes: Listed }): VNode {
   const linkOf = ({ key, isCut, deleted, revision }: Write): string | undefined =>
     isCut || deleted > 1 ? undefined : linkTo('store', { store, key, rev: String(revision - deleted) });

@@ -12,7 +12,7 @@ import { Answer } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Stored } from './value.tsx';
 
-/** What is written below the folder, while no key is open. */
+/** The live list of changes below the current folder. It is shown while no key is open. */
 export function Changes(): VNode {
   const { store, folder, find, params, set } = usePlace();
   const prefix = params['match'] === 'part' ? folder : folder + find;

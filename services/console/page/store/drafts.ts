@@ -1,4 +1,7 @@
-/** Drafts outlast a look at another key or view. They stay out of the address and of the browser's storage: they may be secrets. */
+/**
+ * Keeps unsaved edits in memory while the user visits another key or view. They may contain secrets, so they never go
+ * into the URL or the browser's storage.
+ */
 import { useState } from 'preact/hooks';
 import type { Draft } from '../../api/store.ts';
 import { onToken } from '../token.ts';
@@ -7,9 +10,9 @@ const DRAFTS_MAX = 20;
 
 export interface Edit extends Draft {
   readonly key: string;
-  /** The revision that it replaces; 0: none. */
+  /** The revision that this edit replaces, or 0 for a new key. */
   readonly seen: number;
-  /** The text of that revision. Undefined: it cannot be had in this form. */
+  /** The value at revision `seen`. Undefined if it cannot be shown in this edit's form. */
   readonly before: string | undefined;
   /** The text that was last sent to the store. */
   readonly sent?: string;
@@ -17,18 +20,23 @@ export interface Edit extends Draft {
 
 export interface Editing {
   readonly edit: Edit | undefined;
-  /** Undefined ends it. */
+  /** Updates the edit. Passing undefined ends it. */
   readonly setEdit: (edit: Edit | undefined) => void;
-  /** Ends it, unless the user has kept typing meanwhile. Returns whether it did. */
+  /**
+   * Ends the edit if its text still equals `text`, which means that the user has not typed more since. Returns whether
+   * it did.
+   */
   readonly endIf: (text: string) => boolean;
 }
 
-/** The latest last. */
+/** The unsaved edits, most recently changed last. */
 const drafts = new Map<string, Edit>();
-// Whoever signs in next must not see them.
+// Discard the drafts when the login changes, so that the next user cannot see them.
 onToken(() => drafts.clear());
 
-/** An empty key stands for a new one. Neither argument may change while the caller is mounted. */
+/**
+ * Returns the draft of a key; an empty `key` means a new key. Neither argument may change while the caller is mounted.
+ */
 export function useEdit(store: string, key: string): Editing {
   const id = JSON.stringify([store, key]);
   const [edit, show] = useState(drafts.get(id));

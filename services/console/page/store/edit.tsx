@@ -1,4 +1,4 @@
-/** Writing a key. */
+/** The forms that create and edit a key. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { DRAFT_MAX } from '../../api/store.ts';
@@ -54,7 +54,10 @@ export function NewKey(): VNode {
 
 type Begun = Editing & { readonly edit: Edit };
 
-/** If somebody else writes meanwhile, the draft stays, and can be saved only once the user has accepted to replace that. */
+/**
+ * The editor of an existing key. If somebody else writes the key meanwhile, the draft is kept, but can be saved only
+ * after the user agrees to overwrite that change.
+ */
 export function Editor({ present, ...editing }: Begun & { readonly present: Version | undefined }): VNode {
   const { edit, setEdit } = editing;
   const revision = present?.revision ?? 0;
@@ -63,7 +66,8 @@ export function Editor({ present, ...editing }: Begun & { readonly present: Vers
   const plain = (text: string | undefined): string | undefined =>
     edit.form === 'hex' ? text?.replaceAll(/\s/g, '').toLowerCase() : text;
   const isChanged = revision !== edit.seen;
-  // The feed can show a write before its answer comes, and one whose outcome was unknown.
+  // Recognize the user's own write. The feed can show it before the response arrives, or after a request that ended
+  // with an unknown outcome.
   const isOwn = isChanged && revision > 0 && stored !== undefined && plain(stored) === plain(edit.sent);
   const what =
     present === undefined
@@ -107,7 +111,9 @@ function Compared({ before, after, names }: ComparedProps): VNode {
   );
 }
 
-/** `onClose` is not called once the user has gone elsewhere. */
+/**
+ * The value field with its buttons. `onClose` is not called if the user has navigated away before the save completes.
+ */
 function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: (isSaved: boolean) => void }): VNode {
   const { key, seen, form, text, before } = edit;
   const { store } = usePlace();

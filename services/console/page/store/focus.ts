@@ -1,7 +1,9 @@
-/** Keyboards and screen readers keep their place in this view. */
+/** Manages the focus in the Store view, so that keyboard and screen reader users do not lose their place. */
 import { useEffect, useRef } from 'preact/hooks';
 
-/** The focus goes to the title of a card when a key is opened in it, and when what had the focus there is removed. */
+/**
+ * Moves the focus to a card's title when a key is opened in that card, or when the focused element in it is removed.
+ */
 export function useFocus(key: string): void {
   const shown = useRef(key);
   useEffect(() => {

@@ -1,11 +1,14 @@
-/** Keys as people read and type them: text is literal, and bytes are set apart. The API and the address have keys with escapes. */
+/**
+ * Displays and edits keys as literal text, with non-text bytes set apart. The API and the URL use the escaped form
+ * instead.
+ */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { escapeKey, plainTextOf, splitAtBytes } from '../../api/characters.ts';
 import { t } from '../language.ts';
 import { Stored } from './value.tsx';
 
-/** Bytes that are not visible text appear in a box, which no text can imitate. */
+/** Shows a key. Bytes that are not visible text appear in a box, so that no literal text can imitate them. */
 export function KeyName({ name }: { readonly name: string }): VNode {
   return (
     <>
@@ -26,11 +29,11 @@ interface KeyField {
   /** What the text field shows. */
   readonly text: string;
   readonly onText: (text: string) => void;
-  /** The checkbox that says whether escapes in the text stand for bytes. */
+  /** The checkbox that makes escape sequences in the text stand for bytes. */
   readonly mode: VNode;
 }
 
-/** For a text field that edits `key`. A key that has other bytes than text is always shown with escapes. */
+/** Provides the state of a text field that edits `key`. A key with non-text bytes is always shown in escaped form. */
 export function useKeyField(key: string, onKey: (key: string) => void): KeyField {
   const plain = plainTextOf(key);
   const [wantsBytes, setWantsBytes] = useState(false);

@@ -1,4 +1,4 @@
-/** One key: its value, its history, and what can be done to it. */
+/** The card of one key: its value, its history, and the actions on it. */
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { FORMS } from '../../api/store.ts';
@@ -18,7 +18,10 @@ import { linkBeside, linkIn, revisionIn, usePlace } from './place.ts';
 import type { Place } from './place.ts';
 import { Diff, Value } from './value.tsx';
 
-/** Each holds the key as the user saw it when the button was pressed. `at`: a revision at which `earlier` can be read. */
+/**
+ * An action that awaits confirmation, with the key as the user saw it when pressing the button. `at` is a revision at
+ * which `earlier` can be read.
+ */
 type Doing =
   | { readonly what: 'delete'; readonly present: Version }
   | { readonly what: 'restore'; readonly present: Version | undefined; readonly earlier: Version; readonly at: number };
@@ -36,7 +39,7 @@ export function KeyCard(): VNode {
   const form = FORMS.find((each) => each === params['as']);
   const isThorough = params['thorough'] !== undefined;
   const { value, failure } = useFeed('store.key', { store, key, at, against, older, form, isThorough });
-  // The card stays while another form or revision is on its way, and with it the focus and a draft.
+  // Keep the card mounted while another form or revision loads, so that the focus and any draft survive.
   const kept = useKept(value);
   const { edit, ...editing } = useEdit(store, key);
   const [doing, setDoing] = useState<Doing>();
@@ -103,7 +106,9 @@ function Tools({ facts, place: { key, params }, onDo, onEdit }: ToolsProps): VNo
   );
 }
 
-/** The revision of the deletion that is shown, if one is: the one chosen in the history, or the key's last change. */
+/**
+ * Returns the revision of the deletion being shown, if any: the one selected in the history, or the key's last change.
+ */
 function shownDeletion({ history, deletedAt, earlier }: KeyFacts, at: number): number | undefined {
   if (earlier === undefined) return deletedAt;
   const isDeletion = earlier === 'absent' && history.rows.some(({ revision }) => revision === at);
@@ -114,7 +119,7 @@ function ProposalLink({ store, revision }: { readonly store: string; readonly re
   return <a href={linkTo('proposals', { store, rev: String(revision) })}>{t('how it was chosen')}</a>;
 }
 
-/** Why a revision has no value. */
+/** Explains why the key has no value at a revision. */
 function missingText(why: 'absent' | 'compacted' | 'future', at: number): string {
   return {
     absent: t('The key did not exist at revision {at}.', { at }),
@@ -123,7 +128,7 @@ function missingText(why: 'absent' | 'compacted' | 'future', at: number): string
   }[why];
 }
 
-/** What stands in the way of showing the key, or sets it apart from the current one. */
+/** Returns a note if the key cannot be shown, or if the value shown is not the current one. */
 function noteOf(facts: KeyFacts, at: number): string | undefined {
   const { present, earlier } = facts;
   const deletion = shownDeletion(facts, at);
@@ -178,14 +183,17 @@ function Contents({ facts, place }: Shown): VNode {
   );
 }
 
-/** The difference between an earlier version and the current one, or another one that the user chooses from the history. */
+/**
+ * Shows the difference between an earlier version and the current one, or another version that the user picks from the
+ * history.
+ */
 function Comparison({ facts, place, version }: Shown & { readonly version: Version }): VNode {
   const { present, against = present, history } = facts;
   const chosen = place.params['against'] ?? '';
   const options = new Map([['', present === undefined ? t('nothing') : t('the current value')]]);
   const offer = (at: string, revision: number | string): unknown =>
     options.set(at, t('revision {revision}', { revision }));
-  // The chosen version may be on another page of the history.
+  // Always offer the selected version, even if it is on another page of the history.
   if (chosen !== '') offer(chosen, typeof against === 'object' ? against.revision : chosen);
   for (const row of history.rows)
     if (row.version > 0 && row.at > 0 && row.revision !== version.revision) offer(String(row.at), row.revision);
@@ -346,7 +354,7 @@ function Restore({ place, present, earlier, at, onClose }: Asking & Extract<Doin
   const name = useRef<HTMLElement>(null);
   const restore = async (): Promise<void> => {
     await guarded(request('store.restore', { store, key, seen: present?.revision ?? 0, at }));
-    // Once the dialog is gone, the address may be that of another key or view.
+    // Change the URL only if the dialog is still open. Otherwise the user may already be on another key or view.
     if (name.current !== null) set({ rev: undefined, against: undefined, older: undefined });
   };
   return (

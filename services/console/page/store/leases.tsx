@@ -1,4 +1,4 @@
-/** Leases, locks and elections. */
+/** The tabs for leases, and for locks and elections. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { LeaseRow, Line } from '../../api/store.ts';
@@ -13,7 +13,7 @@ import { Answer, Pager } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 import { Stored } from './value.tsx';
 
-/** `0:09`, `59:59`, `5 h` */
+/** Formats a remaining TTL: `0:09`, `59:59`, `5 h`. */
 function clockOf(seconds: number): string {
   return seconds < 7_200 ? minutes(seconds) : duration(seconds * 1_000);
 }

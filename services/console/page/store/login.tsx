@@ -1,4 +1,4 @@
-/** The login to a store that has users. It is separate from the sign-in to the console. */
+/** The login to a store that has authentication on. It is separate from signing in to the console. */
 import type { VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
@@ -7,7 +7,7 @@ import { Failed } from '../parts/card.tsx';
 import { failureOf, logInToStore } from '../requests.ts';
 import { heldStoreUser, holdStoreUser } from '../token.ts';
 
-/** `store`: the one that checks the password. */
+/** The button that logs in or out. `store` is the store that verifies the password. */
 export function StoreLogin({ store }: { readonly store: string }): VNode {
   const [isOpen, setIsOpen] = useState(false);
   const user = heldStoreUser();

@@ -1,4 +1,4 @@
-/** What the cards of this view share. */
+/** Components and helpers that the cards of the Store view share. */
 import type { ComponentChildren, VNode } from 'preact';
 import { linkTo, useAddress } from '../address.ts';
 import { t } from '../language.ts';
@@ -8,7 +8,7 @@ import { State } from '../parts/state.tsx';
 import { RequestError, failureOf } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 
-/** As `Await`, and says what a store's failure means. */
+/** Like `Await`, but also explains what a store's error means. */
 export function Answer<T>({
   loaded,
   children,
@@ -43,7 +43,7 @@ export function Answer<T>({
   );
 }
 
-/** For a write that the server makes only if the key is unchanged. It rejects with the conflict in the user's language. */
+/** Wraps a conditional write, and translates its conflict error into the user's language. */
 export function guarded(write: Promise<unknown>): Promise<unknown> {
   return write.catch((error: unknown) => {
     const failure = failureOf(error);
@@ -55,9 +55,9 @@ export function guarded(write: Promise<unknown>): Promise<unknown> {
 
 interface PagerProps {
   readonly next: string | undefined;
-  /** The words of the link to `next`. */
+  /** The text of the link to the next page. */
   readonly label?: string;
-  /** What this page holds. */
+  /** A summary of the current page, such as the number of keys. */
   readonly children: ComponentChildren;
 }
 

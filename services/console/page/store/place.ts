@@ -1,4 +1,4 @@
-/** What the address says in this view. */
+/** Reads the Store view's state from the URL, and builds links within the view. */
 import { DEFAULT_STORE } from '../../api/store.ts';
 import { linkTo, useAddress } from '../address.ts';
 import type { Address, Params } from '../address.ts';
@@ -15,7 +15,7 @@ export interface Place extends Address {
 export function usePlace(): Place {
   const address = useAddress();
   const { store = DEFAULT_STORE, tab = 'keys', find = '', from = '', key = '', in: named } = address.params;
-  // A link that names only a key opens its folder.
+  // If the URL names only a key, open the folder that contains it.
   const folder = named ?? (find === '' ? key.slice(0, key.lastIndexOf('/') + 1) : '');
   return { ...address, store, tab, folder, find, from, key };
 }
@@ -25,12 +25,12 @@ export function linkIn(params: Params, wanted: Params): string {
   return linkTo('store', { store: params['store'], ...wanted });
 }
 
-/** A link that leaves the list of keys as it is, and shows something else beside it. */
+/** Builds a link that keeps the current list of keys, and changes only what is shown next to it. */
 export function linkBeside({ params, folder, find, from }: Place, wanted: Params): string {
   return linkIn(params, { in: folder, find, match: params['match'], from, ...wanted });
 }
 
-/** 0 for what is none. */
+/** Parses a revision from a URL parameter. Returns 0 if it is missing or invalid. */
 export function revisionIn(text = ''): number {
   return /^\d{1,15}$/.test(text) ? Number(text) : 0;
 }

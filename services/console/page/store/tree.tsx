@@ -1,4 +1,4 @@
-/** The keys of a folder, or those that a search found. */
+/** The list of a folder's keys, or of search results. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { KeyPage, KeyRow, Search } from '../../api/store.ts';
@@ -12,9 +12,12 @@ import { Answer, Pager } from './parts.tsx';
 import { linkBeside, linkIn, usePlace } from './place.ts';
 import type { Place } from './place.ts';
 
-/** A search begins once typing has paused for so long. */
+/** A search starts once the user has stopped typing for this long. */
 const TYPING_MS = 200;
-/** Folders of a path that get a link. Each link holds all before it, and an address can have thousands. */
+/**
+ * The maximum number of links in the breadcrumb path. Each link repeats all earlier folders, and a URL can name
+ * thousands.
+ */
 const PATH_LINKS = 20;
 const FOLDER = 'M1.5 3.5h4.5l1.5 2h7v7.5h-13Z';
 const KEY = 'M3.5 1.5h6l3 3v10h-9ZM6 8h4M6 11h4';

@@ -1,4 +1,4 @@
-/** A value, and the difference between two. */
+/** Displays a value, and the difference between two values. */
 import { structuredPatch } from 'diff';
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
@@ -8,13 +8,15 @@ import { t } from '../language.ts';
 import { andMore, count, size } from '../units.ts';
 
 const DIFF_LINES = 400;
-/** Lines that may differ before the search for common ones is given up. */
+/** If more lines than this differ, the diff gives up looking for common lines. */
 const EDITS_MAX = 1_000;
 
-/** Characters of a run that are named. */
+/** The maximum number of code points listed for one run of invisible characters. */
 const NAMED_MAX = 8;
 
-/** What is stored, as text. Only what cannot be seen is replaced: by its code point, in a box that no text can imitate. */
+/**
+ * Shows stored text. Invisible characters are replaced by their code points, in a box that no literal text can imitate.
+ */
 export function Stored({ text }: { readonly text: string }): VNode {
   const nameOf = (character: string): string =>
     `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
@@ -78,9 +80,9 @@ function Fields({ fields }: { readonly fields: readonly Field[] }): VNode {
   );
 }
 
-/** Lines that begin with `-`, `+` or a space; `@` begins a part. */
+/** Returns the lines of a diff. Each starts with `-`, `+` or a space, and a line that starts with `@` begins a hunk. */
 function linesOf(before: string, after: string): string[] {
-  // Carriage returns are marked only where they may be the difference.
+  // If both values use CRLF throughout, hide the carriage returns, since they cannot be the difference.
   if (isCrlf(before) && isCrlf(after)) return linesOf(before.replaceAll('\r', ''), after.replaceAll('\r', ''));
   const ended = (text: string): string => (text === '' ? '' : `${text}\n`);
   const options = { context: 3, maxEditLength: EDITS_MAX };
@@ -93,11 +95,11 @@ function linesOf(before: string, after: string): string[] {
 interface DiffProps {
   readonly before: string;
   readonly after: string;
-  /** What the two are. */
+  /** The labels of the two values. */
   readonly names: readonly [string, string];
-  /** They are only the beginnings of the values. */
+  /** True if `before` and `after` are truncated. */
   readonly isCut?: boolean;
-  /** The values differ, whatever these texts say. */
+  /** True if the values are known to differ, even if these texts are equal. */
   readonly differ?: boolean;
 }
 

@@ -54,7 +54,7 @@ function Keys(): VNode {
   );
 }
 
-/** Only where there is a choice. */
+/** The store selector. It is hidden if there is only one store. */
 function StoreChoice({ store }: { readonly store: string }): VNode | null {
   const { params, set } = useAddress();
   const names = new Set([DEFAULT_STORE, ...(useQuery('store.names', {}).value ?? []), store]);

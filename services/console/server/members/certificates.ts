@@ -1,4 +1,4 @@
-/** The certificates that members show in a TLS handshake. */
+/** Reads the certificates that members present in a TLS handshake. */
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { connect, isIP } from 'node:net';
@@ -18,17 +18,20 @@ import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 import { text } from '../language.ts';
 
-/** Gives the certificates at these addresses; none without TLS. It remembers only the addresses of the last call. */
+/**
+ * Returns a function that fetches the certificates at the given addresses (none without TLS). Its cache holds only the
+ * addresses of the latest call.
+ */
 export function certificateReader(): (reach: Reach, addresses: readonly string[]) => Promise<Map<string, Certificate>> {
   let known = new Map<string, { readonly atMs: number; readonly certificate: Certificate }>();
   return async ({ tls, timeoutMs }, addresses) => {
     if (tls === undefined) return new Map();
     const read = addresses.map(async (address) => {
       const kept = known.get(address);
-      // A member is asked no more often, once it has shown a certificate.
+      // Reuse a recently fetched certificate instead of making another handshake.
       if (kept !== undefined && performance.now() - kept.atMs < DEFAULT_TIMING.idleMs)
         return [[address, kept] as const];
-      // The status of the member says why it cannot be reached.
+      // Ignore errors: the member's status already reports why it is unreachable.
       const shown = await shownAt(address, tls, timeoutMs).catch(() => undefined);
       return shown === undefined ? [] : [[address, { atMs: performance.now(), certificate: factsOf(shown) }] as const];
     });
@@ -53,12 +56,15 @@ function factsOf({ subjectaltname = '', subject, issuer, valid_to: until }: Peer
   return { of: shortened(of), issuer: shortened(nameOf(issuer)), untilMs, verdict: expiryOf(untilMs, Date.now()) };
 }
 
-/** Node leaves out a name that is empty. */
+/** Formats a subject or issuer. Node gives undefined for an empty one. */
 function nameOf(name: object | undefined): string {
   return Object.values(name ?? {}).join(', ');
 }
 
-/** Rejects unless the authority has signed it. Whose it is does not matter: that is what is shown, and nothing is sent. */
+/**
+ * Fetches the certificate at an address, and rejects unless the trusted authority signed it. The host name is not
+ * verified, because the certificate is only displayed and no data is sent.
+ */
 async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Promise<PeerCertificate> {
   const [ca, cert, key] = await Promise.all(
     [files.ca, files.cert, files.key].map(async (file) =>

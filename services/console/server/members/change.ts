@@ -1,4 +1,4 @@
-/** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
+/** R17: previews and makes a change to the set of acceptors, with the same code as `synodctl acceptor`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { recommendedLearners } from '../../../../shared/paxos/quorum/losses.ts';
@@ -26,7 +26,7 @@ import { shellText } from '../../../../shared/ops/text.ts';
 import { listText, sentence, verbatim } from '../../../../shared/ops/language.ts';
 import { text } from '../language.ts';
 
-/** `synodctl` makes a change with one of these only with --force. */
+/** The risks for which `synodctl` requires --force. */
 const FORCED: readonly Risk[] = ['stops', 'unlearned', 'unreached'];
 const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', ...FORCED];
 
@@ -36,13 +36,16 @@ export async function previewChange(setting: Setting, wish: ChangeWish, signal: 
   return previewOf(await examine(plan, reach, setting), wish);
 }
 
-/** Resolves with the number of the new configuration once it is agreed. It goes on if the page is closed. */
+/**
+ * Makes a previewed change, and resolves with the new configuration's number once it is agreed. Closing the page does
+ * not cancel it.
+ */
 export async function makeChange(setting: Setting, wish: ChangeWish, previewed: Previewed): Promise<number> {
   const reach = await setting.reach();
   const acceptors = operated(
     reach,
     setting,
-    // For a whole change, which may have to wait for the one before.
+    // This timeout covers the whole change, which may first have to wait for the previous change to finish.
     AbortSignal.any([
       setting.stopping,
       AbortSignal.timeout(Math.max(2 * DEFAULT_TIMING.idleMs, 2 * setting.patienceMs)),
@@ -55,14 +58,15 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       `the configuration has changed since the preview: it is number ${present.number} now (${changeText(history, present)}). Preview the change again`,
     );
   const plan = await planOf(acceptors, reach, wish);
-  // This id covers the configuration before and every disk. The acceptors refuse a successor of any but the current configuration.
+  // The successor's id covers the previous configuration and every disk. A change after this check is caught too,
+  // because acceptors accept only a successor of the current configuration.
   if (plan.successor.id !== previewed.successor)
     throw new SynodError(
       'ABORTED',
       'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again',
     );
   const { risks = [] } = previewOf(await examine(plan, reach, setting), wish).previewed;
-  // "Weaker" is told only while nothing worse is.
+  // Exempt the risk `weaker`: it is reported only when no worse risk is, so it can appear because things improved.
   if (risks.some((kind) => kind !== 'weaker' && previewed.risks?.includes(kind) === false))
     throw new SynodError('ABORTED', 'the change has a risk that its preview did not show: preview it again');
   return (await acceptors.change(plan)).number;
@@ -81,7 +85,10 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
   };
 }
 
-/** `timeoutMs` of the console's reach is for a look, and too short for an act. */
+/**
+ * Checks the plan against the cluster. Uses the longer timeout for actions, because `reach.timeoutMs` is meant for
+ * polling.
+ */
 function examine(plan: Plan, reach: Reach, setting: Setting): Promise<Plan> {
   return examinePlan(plan, { ...reach, timeoutMs: setting.patienceMs });
 }

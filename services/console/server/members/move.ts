@@ -1,4 +1,4 @@
-/** Previews and makes the move of a leader, with the code of `synodctl leader move`. */
+/** Previews and makes a leadership transfer, with the same code as `synodctl leader move`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
@@ -18,13 +18,16 @@ import { stateOf } from './rows.ts';
 import { shellName } from '../../../../shared/ops/text.ts';
 import { text } from '../language.ts';
 
-/** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
+/**
+ * Rejects with NOT_FOUND if the log or the proposer does not exist, and with ALREADY_EXISTS if that proposer already
+ * leads the log.
+ */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
   const members = await gather(await patient(setting), { log: readMovableLog(wish.log), all: false, logsMax: 1 });
   return moveOf({ ...(await setting.look()), members, diagnosis: diagnose({ members }) }, wish);
 }
 
-/** Throws as `previewMove` rejects. */
+/** Computes the preview from a snapshot of the cluster. Throws the same errors as `previewMove`. */
 export function moveOf(look: Look, { log, to }: MoveWish): MovePreview {
   const { members, diagnosis } = look;
   const known = diagnosis.logs.find(({ row }) => row.log === log);
@@ -65,7 +68,10 @@ function learnerRisks({ members, voters }: Diagnosis, to: number): Told[] {
   ];
 }
 
-/** Resolves with the new leader. Proposers take no condition, so a change between this check and the move goes unnoticed. */
+/**
+ * Moves the leadership if the cluster still matches the preview, and resolves with the new leader's id. The request to
+ * the proposer is unconditional, so a change between the check and the move goes unnoticed.
+ */
 export async function makeMove(setting: Setting, wish: MoveWish, previewed: MovePreview['previewed']): Promise<number> {
   const { from, number } = (await previewMove(setting, wish)).previewed;
   if (from !== previewed.from || number !== previewed.number)

@@ -1,4 +1,4 @@
-/** The whole view: the diagnosis, and what it does not have. */
+/** Builds the data of the Members view from the diagnosis, the configuration history and the certificates. */
 import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
@@ -25,9 +25,9 @@ import { detailOf, rowOf } from './rows.ts';
 import { text } from '../language.ts';
 
 export interface Facts {
-  /** Undefined: no acceptor has reported its configurations. */
+  /** The configuration history. Undefined if no acceptor has reported it. */
   readonly view: View | undefined;
-  /** By address; undefined without TLS. */
+  /** The members' certificates by address. Undefined without TLS. */
   readonly certificates: ReadonlyMap<string, Certificate> | undefined;
 }
 
@@ -66,7 +66,10 @@ export function pictureOf(survey: Survey): Members {
   };
 }
 
-/** `at`: the address of a standby. Without it, a member goes before a standby that runs under its id. */
+/**
+ * Returns the details of the member with this name. `at` selects a standby by address; without it, a member takes
+ * precedence over a standby with the same id.
+ */
 export function memberIn(survey: Survey, name: string, at?: string): MemberDetail | null {
   const named = survey.members.filter((each) => keyOf(whoOf(each)) === name);
   const member =
@@ -79,7 +82,10 @@ export function memberIn(survey: Survey, name: string, at?: string): MemberDetai
   };
 }
 
-/** Undefined while it is not known who can vote, and if the members report no quorum system, or several. */
+/**
+ * Returns which acceptors can vote. Undefined while that is unknown, or if the members report no quorum system or
+ * conflicting ones.
+ */
 export function standingOf({ diagnosis, overview }: Look): Standing | undefined {
   const { ids, quorum: system, voting, full } = diagnosis.voters;
   if (system === undefined || overview.quorum.health === 'unknown' || diagnosis.verdict.reason.code === 'too-few-asked')

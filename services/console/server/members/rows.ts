@@ -1,4 +1,4 @@
-/** What is shown of each member. */
+/** Builds the table row and the detail page of each member. */
 import { shortened } from '../../../../shared/base/errors.ts';
 import type { Member, Said } from '../../../../shared/ops/member.ts';
 import { isSame, linksTo } from '../../../../shared/ops/member.ts';
@@ -15,7 +15,7 @@ import { verdict } from './quorums.ts';
 import { text } from '../language.ts';
 
 const NOTES_MAX = 8;
-/** Of links, and of queues. */
+/** The maximum number of links, and of queues, listed for one member. */
 const LISTED_MAX = 64;
 
 export function rowOf(member: Member, look: Look, certificate?: Certificate): MemberRow {
@@ -58,7 +58,10 @@ export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, '
   return { ...row, queues: queuesOf(said), links };
 }
 
-/** The overview has one state for each id, and none for standbys. */
+/**
+ * Returns a member's state. The overview has one state per id and none for standbys, so standbys and the members that
+ * they shadow are handled here.
+ */
 export function stateOf({ place: { role }, id, said, standby }: Member, { members, overview }: Look): Told {
   const isDown = typeof said === 'string';
   if (standby !== undefined && isDown) return verdict('unknown', text('not a member'));

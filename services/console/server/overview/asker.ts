@@ -1,4 +1,7 @@
-/** Asks all members, and does not wait for one that hangs: its last answer stands in until its request has ended. */
+/**
+ * Polls the status of all members without waiting for one that hangs. That member's previous response is used until its
+ * request ends.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { askPlace, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
@@ -6,14 +9,14 @@ import type { Reach } from '../../../../shared/ops/reach.ts';
 import { UNHEARD_MS } from '../../../../shared/ops/member.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 
-/** Logs that are looked at: the first by name, and those of stores. */
+/** The maximum number of logs requested from each member, the first by name. The logs of stores are always included. */
 export const LOGS_MAX = 100;
-/** How long a look waits for a request that it began. */
+/** How long a poll waits for a request that it has started. */
 const WAIT_MS = 3 * DEFAULT_TIMING.heartbeatMs;
 
 export class Asker {
   readonly #ask: typeof askPlace;
-  /** By role and address. */
+  /** The members with a request in flight, as `ROLE ADDRESS`. */
   readonly #asking = new Set<string>();
   readonly #answers = new Map<string, { readonly member: Member; readonly at: number }>();
 

@@ -1,4 +1,4 @@
-/** The parts of a diagnosis as the page takes them, for a running cluster and for a recording alike. */
+/** Converts parts of a diagnosis to the page's types. Used for both live clusters and recordings. */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { ACCESS_WORDS } from '../../../../shared/ops/diagnosis/access.ts';
 import { isAboutBackup } from '../../../../shared/ops/diagnosis/backup.ts';
@@ -44,7 +44,7 @@ export function firstOf<T>(all: readonly T[], max: number, total = all.length): 
   return { shown: all.slice(0, max), total };
 }
 
-/** The server keeps all troubles, and a page gets the first ones. */
+/** Shortens the list of problems to what a page shows. The server keeps the full list. */
 export function forPage(overview: Overview): Overview {
   return { ...overview, troubles: firstOf(overview.troubles.shown, SHOWN.troubles) };
 }
@@ -57,7 +57,7 @@ export function wordsOf(finding: Finding<Reason>, part: keyof Words): Text {
   return inBoth((language) => render(finding, language)[part]);
 }
 
-/** The title as a sentence, and the advice. */
+/** Formats a finding as a paragraph: its title as a sentence, followed by its advice. */
 export function toldOf(finding: Finding<Reason>): Text {
   return paragraph(titleAsSentence(finding), wordsOf(finding, 'advice'));
 }
@@ -66,7 +66,7 @@ function titleAsSentence(finding: Finding<Reason>): Text {
   return sentence(wordsOf(finding, 'title'));
 }
 
-/** The same for as long as a finding lasts. */
+/** Returns an identifier that stays the same while the finding lasts. */
 export function findingKey({ reason, member }: Finding): string {
   return [reason.code, member && keyOf(member), 'learner' in reason && reason.learner].filter(Boolean).join(' ');
 }
@@ -89,7 +89,9 @@ export function troubleOf(finding: Finding, since: Since): Trouble {
   };
 }
 
-/** That of a log does not count: the proposer that it names may be healthy. */
+/**
+ * Returns a member's worst problem. Problems of a log are skipped, because the proposer that they name may be healthy.
+ */
 export function worstOf(member: Who, troubles: readonly Trouble[]): Trouble | undefined {
   return troubles.find((trouble) => trouble.log === undefined && isSame(trouble.member, member));
 }
@@ -114,7 +116,10 @@ export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): Hearing {
   return forMs === undefined ? hearing : { ...hearing, sinceMs: atMs - forMs };
 }
 
-/** Says what clients can do, and then the cause. It quotes no member, so it is whole in both languages. */
+/**
+ * Builds the banner: what clients can do, and why. It never includes a member's English message, so it is fully
+ * translated.
+ */
 export function bannerOf(
   { access, canDecide, verdict, findings }: Diagnosis,
   quorum: Quorum,
@@ -125,7 +130,7 @@ export function bannerOf(
     const title = text('Checking whether clients can read and write');
     return { health: 'unknown', canDecide, title, why: toldOf(verdict) };
   }
-  // No member is to blame for these, so they are not among the troubles.
+  // These findings are not caused by a particular member, so they are not in `troubles`.
   const caveats = findings.filter(
     ({ reason }) => reason.code === 'not-asked' || reason.code === 'learners-partitioned',
   );
@@ -143,7 +148,8 @@ export function bannerOf(
       isOk ? quorum.words : toldOf(verdict),
       ...caveats.map(toldOf),
       ...faults.map(titleAsSentence),
-      // A single problem that is no member's, such as an old backup, has its advice in place of a member to look at.
+      // If the only problem concerns no member (an old backup, for example), give its advice instead of a member to
+      // look at.
       isOk && only !== undefined && only.member === undefined ? only.detail : lookAt(troubles),
     ),
   };
@@ -154,7 +160,10 @@ function summarize(troubles: readonly Trouble[]): Text | undefined {
   return length > 1 ? text('there are {length} problems', { length }) : troubles[0]?.title;
 }
 
-/** The members with the first kind of trouble that names any: the other kinds are often its effects. */
+/**
+ * Builds a "look at …" sentence from the first kind of problem that names members. Later kinds are often just its
+ * effects.
+ */
 function lookAt(troubles: readonly Trouble[]): Text {
   const firstKind = troubles.find(({ member }) => member !== undefined)?.kind;
   const first = troubles.flatMap(({ kind, member }) => (kind === firstKind ? (member ?? []) : []));
@@ -195,14 +204,14 @@ export const LOG_STATES: Readonly<Record<LogState, readonly [Health, Text]>> = {
 
 type NamedLog = Pick<LogLine, 'log' | 'store'>;
 
-/** Stores come first, and Synod's own logs last. */
+/** Compares logs by name, with stores first and Synod's internal logs last. */
 export function byKindAndName(a: NamedLog, b: NamedLog): number {
   const rank = ({ log, store }: NamedLog): number =>
     store !== undefined ? 0 : log.startsWith(RESERVED_LOG_PREFIX) ? 2 : 1;
   return rank(a) - rank(b) || ((a.store ?? a.log) < (b.store ?? b.log) ? -1 : 1);
 }
 
-/** Stores come first. Among them, and among the other logs, those that are stuck come first. */
+/** Sorts logs with stores first. Within the stores and within the other logs, the least healthy come first. */
 export function sortedLines(lines: readonly LogLine[]): LogLine[] {
   const rank = ({ health, store }: LogLine): number =>
     ['bad', 'warn', 'good', 'unknown'].indexOf(health) + (store === undefined ? 4 : 0);

@@ -1,4 +1,7 @@
-/** The overview of a running cluster: a diagnosis, and what only a series of looks can tell, such as how long things last. */
+/**
+ * Builds the overview of a running cluster. It adds to each diagnosis what only successive polls can show, such as how
+ * long a problem has lasted.
+ */
 import { isProbeLog } from '../../../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
@@ -38,23 +41,23 @@ import {
 import { text } from '../language.ts';
 
 export interface Look {
-  /** All that were asked, also standbys. */
+  /** Every process that was polled, including standbys. */
   readonly members: readonly Member[];
   readonly diagnosis: Diagnosis;
-  /** With all its troubles. */
+  /** The overview with its full list of problems. */
   readonly overview: Overview;
 }
 
-/** What one look leaves for the next. Nothing is kept of what it did not see. */
+/** State carried from one poll to the next. Entries for anything that a poll no longer sees are dropped. */
 interface Memory {
   readonly atMs: number;
-  /** Of findings and waits, by their keys. */
+  /** When each finding or wait began, by its key. */
   readonly since: Map<string, Since>;
-  /** By log: its last leader, and the one before that. */
+  /** The last known leader of each log. `predecessors` has the leader before that one. */
   readonly leaders: Map<string, number>;
   readonly predecessors: Map<string, number | undefined>;
   readonly storeNames: ReadonlyMap<string, string>;
-  /** How far each log was chosen at recent looks, the oldest first. */
+  /** The number of chosen slots of each log at recent polls, oldest first. */
   readonly chosen: readonly { readonly atMs: number; readonly slots: ReadonlyMap<string, number> }[];
 }
 
@@ -62,7 +65,7 @@ export class Live {
   #last: Memory | undefined;
 
   look(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, atMs: number): Look {
-    // After a pause, what the last look saw says nothing of what lasts.
+    // Discard the previous poll if it is too old: problems may have ended and begun again in between.
     const last = this.#last && atMs - this.#last.atMs <= 2 * DEFAULT_TIMING.callMs ? this.#last : undefined;
     const then = last?.chosen.findLast((look) => look.atMs <= atMs - LAG_MS);
     const past = {
@@ -77,7 +80,10 @@ export class Live {
     const next: Memory = { atMs, since: new Map(), leaders: new Map(), predecessors: new Map(), storeNames, chosen };
     this.#last = next;
 
-    /** `forMs`: how long already, if a member knows. */
+    /**
+     * Returns when a condition began, and records it for the next poll. `forMs` is its duration so far, if a member
+     * reports that.
+     */
     const since = (key: string, forMs?: number): Since => {
       const fresh = { sinceMs: atMs - (forMs ?? 0), orEarlier: forMs === undefined && last === undefined };
       next.since.set(key, last?.since.get(key) ?? fresh);
@@ -111,7 +117,7 @@ export class Live {
   }
 }
 
-/** Notes the log's leader in `next`. */
+/** Builds a log's row, and records its leader in `next`. */
 function lineOf(
   { row: { log, ballot }, state, leader, chosen }: LogHealth,
   last: Memory | undefined,
@@ -130,7 +136,8 @@ function lineOf(
 function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Trouble[]): MemberState {
   const who = whoOf(member);
   const worst = worstOf(who, troubles);
-  // A learner that is stalled or cut off, or whose cluster commits nothing, has no lag only because it sees no writes.
+  // Show "keeps up" only for a healthy learner in a working cluster. A stalled or partitioned learner, or one whose
+  // cluster commits nothing, has no lag merely because it sees no writes.
   const isFollowing = worst === undefined && diagnosis.access === 'full';
   return {
     ...who,
@@ -142,9 +149,9 @@ function stateOf(member: Member, diagnosis: Diagnosis, troubles: readonly Troubl
 
 function untroubled({ said, isPending }: Member, { verdict }: Diagnosis): Pick<MemberState, 'health' | 'word'> {
   if (typeof said === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known') };
-  // A proposer calls itself ready until two of its probes have failed.
+  // A proposer still reports ready until two of its probes have failed, so check the quorum separately.
   const lacksQuorum = said.role === 'proposer' && isQuorumLost(verdict.reason);
-  // One that only waits for others must not catch the eye.
+  // A member that is only waiting for others gets a neutral colour, so that it does not draw attention from the cause.
   return isReady(said) && !lacksQuorum
     ? { health: 'good', word: text('ready') }
     : { health: 'unknown', word: text('waiting') };
@@ -168,7 +175,7 @@ function factOf({ said }: Member, lag: number | undefined, isFollowing: boolean)
   }
 }
 
-/** How many logs a member has, if it has more than it was asked for. */
+/** Returns a member's total number of logs if its list was truncated, and 0 otherwise. */
 function logsBeyond({ said }: Member): number {
   return typeof said !== 'string' && said.logs.length >= LOGS_MAX ? said.status.logs : 0;
 }
@@ -180,7 +187,10 @@ function waitsOf(member: Member, storeNames: Memory['storeNames'], since: (key: 
   });
 }
 
-/** `at`: changes when the log moves on. */
+/**
+ * Lists what a member is waiting for in each log. `at` changes whenever the log makes progress, which restarts the
+ * wait's timer.
+ */
 function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Text; quote?: string }[] {
   if (said.role === 'acceptor') return [];
   if (said.role === 'learner')

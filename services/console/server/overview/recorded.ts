@@ -1,4 +1,4 @@
-/** The overview of a recording at one moment, as far as its events tell. */
+/** Reconstructs the overview at one moment of a recording from its trace events. */
 import type { Traced } from '../../../../shared/client/trace-merge.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
@@ -14,15 +14,18 @@ import type { Text } from '../../api/protocol.ts';
 import { byRoleAndId, firstOf, hearingOf, NOTHING, SHOWN, sortedLines, tookOver, troubleOf, worstOf } from './draw.ts';
 import { text } from '../language.ts';
 
-/** So many messages in a row that do not arrive within a tick are a partition. */
+/**
+ * A link counts as partitioned once at least this many consecutive messages have not arrived, and the first is a tick
+ * old.
+ */
 const LOST_MIN = 3;
-/** A file may name any number of members. */
+/** The maximum number of members shown, since a recording file can name any number. */
 const MEMBERS_MAX = 50;
 
-/** One direction between two members. */
+/** The state of one direction of the link between two members. */
 interface Way {
   isHeard: boolean;
-  /** Messages that were sent since the last one arrived, and when the first of them was. */
+  /** The number of messages sent since the last one arrived. `lostAtMs` is when the first of them was sent. */
   lost: number;
   lostAtMs: number;
 }
@@ -33,7 +36,7 @@ function isOfMembers(event: Traced): event is Event {
   return event.member.role !== 'client' && event.peer?.role !== 'client';
 }
 
-/** `at`: milliseconds after the first event. Default: the end. */
+/** Returns the overview `at` milliseconds after the first event, by default at the end. */
 export function recordedOverview(recording: Recording, at = Infinity): Overview {
   const all = recording.events.filter(isOfMembers);
   const firstAtMs = all.reduce((first, { wallMs }) => Math.min(first, wallMs), Infinity);
@@ -63,7 +66,7 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
       counts: member.role === 'acceptor' && ago !== undefined && trouble === undefined,
     };
   });
-  // The result of a simulation comes after its last event.
+  // At the end, include all remarks: a simulation writes its result after its last event.
   const remark = recording.remarks.findLast(({ wallMs }) => wallMs <= atMs || atMs === lastAtMs);
   return {
     atMs,
@@ -118,10 +121,11 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
   for (const { kind, member, peer, wallMs } of events) {
     if (peer === undefined) continue;
     if (kind === 'received') Object.assign(wayOf(peer, member), { isHeard: true, lost: 0 });
-    // A proposer does not trace what it gets from a learner, so that would always look lost.
+    // Skip messages from a learner to a proposer. Proposers do not trace receiving them, so they would always look
+    // lost.
     if (kind !== 'sent' || (member.role === 'learner' && peer.role === 'proposer')) continue;
     for (const to of members) {
-      // Number 0 stands for all of a role.
+      // Peer id 0 means a broadcast to all members of that role.
       if (peer.id === 0 ? to.role !== peer.role : !isSame(to, peer)) continue;
       const way = wayOf(member, to);
       if (way.lost++ === 0) way.lostAtMs = wallMs;
@@ -144,7 +148,8 @@ function linesOf(events: readonly Event[]): LogLine[] {
     if (!['leader', 'chosen', 'learned'].includes(kind) || isProbeLog(log)) continue;
     let line = lines.get(log) ?? { log, ...none, ballot: null, chosen: 0 };
     if (kind !== 'leader') line = { ...line, chosen: Math.max(line.chosen, first + count) };
-    // A recording may begin after the election.
+    // A recording may start after the election, so the first proposer that gets a value chosen also counts as the
+    // leader.
     const last = lastLeaders.get(log);
     if (kind === 'leader' ? word === 'taken' : kind === 'chosen' && protocol === 'multi' && last === undefined) {
       const note = tookOver(last === member.id ? undefined : last);

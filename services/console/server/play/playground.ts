@@ -1,4 +1,7 @@
-/** The one playground that all pages share: the probe, the task, and the story of what was done and what came of it. */
+/**
+ * The playground, which all pages share: the probe, the introductory task, and the history of actions and their
+ * effects.
+ */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
@@ -26,16 +29,22 @@ export class Ground {
   readonly #setting: Setting;
   readonly #hurts: Hurts;
   #look: () => Promise<Look>;
-  /** As a page last saw them. */
+  /** The state of the acceptors when a page last requested it. */
   #seats: Seats | undefined;
-  /** Seats from before an act would explain a beat wrongly. */
+  /**
+   * Whether `#seats` is newer than the last action. Probe samples are explained only while it is, since older data
+   * would give a wrong explanation.
+   */
   #seen: 'fresh' | 'acting' | 'stale' = 'fresh';
   #probing: AbortController | undefined;
   #beats: Beat[] = [];
   #step: TaskStep = 'spare';
   #outcome: Told = { health: 'unknown', text: text('No value is proposed yet.') };
   #story: Playground['story'] = [];
-  /** The first beat after an act is told, also if nothing has changed: that is the lesson. */
+  /**
+   * When the last action happened. The first probe result after an action is added to the history even if it is
+   * unchanged, because "it still works" is the lesson.
+   */
   #actedAtMs: number | undefined;
 
   constructor(setting: Setting) {
@@ -44,7 +53,7 @@ export class Ground {
     this.#look = this.#newLook();
   }
 
-  /** `tour`: the one that is running, and has the cluster to itself. */
+  /** Returns the playground's current state. `tour` is the running tour, during which manual faults are refused. */
   async show(tour: TourName | null): Promise<Playground> {
     const look = this.#look;
     const { faults, unwilling, unreachable } = await look();
@@ -74,7 +83,7 @@ export class Ground {
     };
   }
 
-  /** Throws unless all members say that they have no fault. */
+  /** Throws unless every member responds and reports no injected fault. */
   async requireNoFault(): Promise<void> {
     const { faults, unreachable } = await this.#hurts.look(this.#setting.patienceMs);
     const [fault] = faults;
@@ -89,7 +98,7 @@ export class Ground {
 
   async start(): Promise<void> {
     const reach = await withPresentAcceptors(await this.#setting.reach(), { standbys: false });
-    // The first step needs all acceptors.
+    // On a restart, heal the console's faults, because the task's first step needs all acceptors up.
     if (this.#probing !== undefined) await this.#undo();
     this.#step = 'spare';
     if (this.#probing !== undefined) return;
@@ -121,7 +130,7 @@ export class Ground {
     this.#tell(this.#outcome);
   }
 
-  /** `isStopping`: the console stops. */
+  /** Stops the probe and heals the console's faults. `isStopping` is true when the console itself is shutting down. */
   async stop(isStopping = false): Promise<void> {
     this.stopProbe();
     await this.#undo(isStopping);
@@ -164,10 +173,10 @@ export class Ground {
     this.#beats = [...this.#beats, beat].slice(-BEATS_MAX);
     if (this.#seen !== 'fresh' || this.#seats === undefined) return;
     const outcome = outcomeOf(beat, this.#seats);
-    // A value that was proposed before the act says nothing about it.
+    // Only a value proposed after the action shows the action's effect.
     const isAnswer =
       this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + DEFAULT_TIMING.tickMs / 2;
-    // A value that stays stuck may turn out to have another cause.
+    // For a stuck value, compare the texts: the reported cause can change while it stays stuck.
     const isNews =
       outcome.health === 'bad' ? outcome.text.en !== this.#outcome.text.en : outcome.health !== this.#outcome.health;
     if (isAnswer || isNews) {
@@ -185,7 +194,8 @@ export class Ground {
 
   #newLook(): () => Promise<Look> {
     return lastKnown(
-      // A member that hangs delays the list of faults. The overview beside it goes on with a list up to this old.
+      // A hanging member delays the list of faults. Reuse a list up to this old, so that the overview in the same feed
+      // keeps updating.
       DEFAULT_TIMING.callMs,
       memo(() => this.#hurts.look(), DEFAULT_TIMING.tickMs),
     );

@@ -1,4 +1,7 @@
-/** Proposes one value after the other, about one a second, and notes each second what became of it. */
+/**
+ * The playground's probe. It proposes values one at a time, about one per second, and reports the current value's state
+ * every second.
+ */
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
 import type { Progress, SynodClient } from '../../../../shared/client/index.ts';
@@ -13,9 +16,9 @@ import { FAULT_MINUTES, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
 import type { Beat } from '../../api/play.ts';
 
 const BEAT_MS = 1_000;
-/** Slots whose votes are remembered. */
+/** The number of recent slots whose voters are remembered. */
 const SLOTS_MAX = 16;
-/** A value outwaits the faults that hold it up. */
+/** The proposal timeout. It is longer than a fault lasts, so a stuck value is chosen once the fault expires. */
 const PROPOSE_MS = 2 * FAULT_MINUTES * 60_000;
 
 export interface ProbeOptions {
@@ -26,7 +29,7 @@ export interface ProbeOptions {
 /** The ids of the acceptors that voted, by slot. */
 type Votes = Map<number, Set<number>>;
 
-/** Resolves after the signal. Rejects if the cluster refuses a value, or to limit the log. */
+/** Runs the probe until the signal aborts. Rejects if the cluster refuses a value or the log's retention limit. */
 export async function probe(reach: Reach, { signal: given, onBeat }: ProbeOptions): Promise<void> {
   const addresses = (role: 'proposer' | 'learner'): string[] => reach.endpoints.of(role).map(({ address }) => address);
   const client = connect({ proposers: addresses('proposer'), learners: addresses('learner'), tls: reach.tls });
@@ -65,13 +68,13 @@ async function proposeOne(client: SynodClient, value: number, votes: Votes, opti
     .propose(PROBE_LOG, `probe ${value}`, { signal, onProgress, timeoutMs: PROPOSE_MS })
     .finally(() => clearInterval(stuck));
   const waitedMs = performance.now() - began;
-  // The answer comes with the vote that completes a quorum. The other votes get this long to be seen.
+  // The response arrives as soon as a quorum has voted. Wait a little, so that the remaining votes are counted too.
   await sleep(realClock, 2 * DEFAULT_TIMING.heartbeatMs, signal);
   for (const acceptor of votes.get(slot) ?? []) voters.add(acceptor);
   beat(slot, waitedMs);
 }
 
-/** The acceptors' own word: a proposer stops telling of votes once it has a quorum. */
+/** Collects votes from the acceptors' own traces, because a proposer stops reporting votes once it has a quorum. */
 async function countVotes({ endpoints, tls }: Reach, votes: Votes, signal: AbortSignal): Promise<void> {
   const acceptors = endpoints.of('acceptor').map(({ address }) => address);
   for await (const event of mergeTraces(acceptors, { log: PROBE_LOG, tls, signal, settleMs: 20 })) {
@@ -83,7 +86,10 @@ async function countVotes({ endpoints, tls }: Reach, votes: Votes, signal: Abort
   }
 }
 
-/** It is a command in a log itself, so it may have to wait for a quorum. */
+/**
+ * Sets the retention limit of the probe's log. That command goes through consensus too, so it is retried until there is
+ * a quorum.
+ */
 async function limitLog(client: SynodClient, signal: AbortSignal): Promise<void> {
   const command: RetentionCommand = { keep: PROBE_LOG, slots: PROBE_SLOTS };
   for (;;) {

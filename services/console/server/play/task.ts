@@ -1,4 +1,7 @@
-/** The first task: what the probe's beats mean, and how far the newcomer has come. Only beats move it on, never clicks. */
+/**
+ * The playground's introductory task: explains the probe's samples and tracks the user's progress. Only probe results
+ * advance the task, never clicks.
+ */
 import type { Overview } from '../../api/overview.ts';
 import { PROBE_LOG } from '../../api/play.ts';
 import type { Beat, FaultLine, Playground, TaskStep } from '../../api/play.ts';
@@ -8,13 +11,16 @@ import { votesText } from '../../../../shared/ops/diagnosis/render.ts';
 import { has } from './hurts.ts';
 import { text } from '../language.ts';
 
-/** The quorum is the overview's, so that the task and the banner below it agree. */
+/**
+ * The cluster state that the task depends on. Its quorum comes from the overview, so that the task and the banner below
+ * it agree.
+ */
 export interface Seats extends Pick<Overview, 'quorum' | 'verdict'> {
   readonly acceptors: Playground['acceptors'];
   /** The number of acceptors that are neither cut off, paused nor killed. */
   readonly untouched: number;
   readonly hasFaults: boolean;
-  /** Why the log of the probe does not go on, if the overview knows. */
+  /** Why the probe's log is stuck, if the overview knows. */
   readonly hindrance: Text | undefined;
 }
 
@@ -23,7 +29,7 @@ export function seatsOf(
   faults: readonly FaultLine[],
 ): Seats {
   const all = members.filter(({ role }) => role === 'acceptor');
-  // The list of faults knows at once what members take some seconds to notice.
+  // Use the list of faults as well: it is up to date at once, while members take a few seconds to notice a fault.
   const untouched = all.filter(
     (each) => !(['isolate', 'pause', 'kill'] as const).some((kind) => has(faults, kind, each)),
   );
@@ -32,14 +38,18 @@ export function seatsOf(
   return { acceptors, untouched: untouched.length, hasFaults: faults.length > 0, hindrance, quorum, verdict };
 }
 
-/** The acceptors that are away, if the value was chosen without any of them. */
+/**
+ * Returns the unavailable acceptors if the value was chosen without a vote from any of them, and an empty list
+ * otherwise.
+ */
 function chosenWithout({ slot, voters }: Beat, { acceptors }: Seats): number[] {
   const away = acceptors.filter(({ isAway }) => isAway).map(({ id }) => id);
   return slot === null || away.some((id) => voters.includes(id)) ? [] : away;
 }
 
 export function stepAfter(step: TaskStep, beat: Beat, seats: Seats): TaskStep {
-  // After a new start, members take some seconds to notice that all is healed.
+  // Stay in the first step while no fault is injected: after a restart of the task, members still report the healed
+  // faults for a few seconds.
   if (step === 'done' || (step === 'spare' && !seats.hasFaults)) return step;
   if (beat.slot === null) return seats.quorum.health === 'bad' ? 'heal' : step;
   if (step === 'heal') return 'done';
@@ -88,7 +98,7 @@ export function outcomeOf(beat: Beat, seats: Seats): Told {
 function chosenText({ value, voters, waitedMs }: Beat, { quorum: { needed } }: Seats): Told {
   const seconds = Math.round(waitedMs / 1_000);
   const after = waitedMs < 1_000 ? verbatim('') : text(' after {seconds} s', { seconds });
-  // A learner may answer a retry, and knows of no votes.
+  // The voters may be unknown: a retry can be answered by a learner, which does not report votes.
   const isKnown = voters.length >= (needed ?? 1);
   const who = acceptorsText(voters);
   const takes = needed === null ? verbatim('') : text(' It takes {needed} votes.', { needed });
@@ -106,7 +116,8 @@ function stuckText({ value }: Beat, { quorum, verdict, hindrance, untouched }: S
   });
   const because = (cause: Text): Told => stuck(text(': {cause}', { cause }));
   if (quorum.health === 'bad') return because(votesText(quorum, false));
-  // The log may lose its leader or its learners before the members notice that too few acceptors are left, and that is not the cause.
+  // Show these causes only if enough acceptors are left. Otherwise the log may have lost its leader or learners as a
+  // side effect, before the members noticed the real cause.
   if (untouched >= (quorum.needed ?? 0)) {
     if (verdict.canDecide === false) return stuck(text('. {title}', { title: verdict.title }));
     if (hindrance !== undefined) return because(hindrance);

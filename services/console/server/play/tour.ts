@@ -1,4 +1,4 @@
-/** One demonstration of `synodctl demo`, played scene by scene for a page. */
+/** A guided tour: one demonstration of `synodctl demo`, played scene by scene for the page. */
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { playDemo } from '../../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../../shared/ops/demo/demos.ts';
@@ -16,22 +16,22 @@ import { text } from '../language.ts';
 
 const ROWS_MAX = 40;
 const WAIT_MS_MAX = FAULT_MINUTES * 60_000;
-/** No demonstration keeps a fault or a proposal through more pauses than this. */
+/** The most pauses between scenes through which any demonstration keeps a fault or a proposal pending. */
 const PAUSES_MAX = 2;
 
 export class RunningTour {
-  /** Resolves when it has its `end`. */
+  /** Resolves when the tour has ended. */
   readonly over: Promise<void>;
   #tour: Tour;
-  /** Of all tries. */
+  /** The members whose faults could not be healed, over all attempts. */
   readonly #unhealed = new Map<string, Who>();
   #faultMs = 0;
   #claims = 0;
   readonly #stop = new AbortController();
-  /** How many scenes the reader has asked for. A second try plays these without waiting. */
+  /** How many scenes the user has asked for. A second attempt replays these without waiting. */
   #allowed = 1;
   #goOn: (() => void) | undefined;
-  /** Ends the scene that is being played: its main steps take the place of all its rows. */
+  /** Finishes the current scene, by replacing its full list of rows with its main steps. */
   #endScene: (() => void) | undefined;
 
   constructor(name: TourName, demo: Demo, reach: Reach) {
@@ -88,7 +88,7 @@ export class RunningTour {
   }
 
   next(played: number): void {
-    // A second click, or that of another page.
+    // Ignore a duplicate request, from a double click or from another page.
     if (this.#tour.state !== 'waiting' || played !== this.#tour.scenes.length) return;
     this.#allowed = played + 1;
     this.#goOn?.();
@@ -122,7 +122,7 @@ export class RunningTour {
           chartOf([...rows, rowOf({ ...row, from: [row.from], shaded: [] })], rowsOmitted),
         );
       },
-      // Only a try whose statements all hold comes this far.
+      // This is called only for an attempt in which all claims held.
       end: (claims) => {
         this.#claims = claims;
         this.#endScene?.();
@@ -155,7 +155,10 @@ export class RunningTour {
     this.#tour = { ...this.#tour, ...changes };
   }
 
-  /** Changes the last scene. Once the tour is stopped, its statements would be about a run that was broken off. */
+  /**
+   * Updates the last scene. Updates are ignored once the tour is stopped, because they would describe an interrupted
+   * run.
+   */
   #change(changes: (scene: TourScene) => Partial<TourScene>): void {
     const last = this.#tour.scenes.at(-1);
     if (last === undefined || this.#stop.signal.aborted) return;
@@ -163,7 +166,10 @@ export class RunningTour {
   }
 }
 
-/** Adds what became of a tour's faults. `faultMs`: how long they last by themselves. */
+/**
+ * Appends to a tour's result whether its faults were healed. `faultMs` is how long unhealed faults last before they
+ * expire.
+ */
 export function withHealing({ health, text: outcome }: Told, unhealed: readonly Who[], faultMs: number): Told {
   if (unhealed.length === 0) return { health, text: text('{outcome} Its faults are healed.', { outcome }) };
   const [names, minutes] = [nameOf(...unhealed), Math.ceil(faultMs / 60_000)];

@@ -1,4 +1,7 @@
-/** Names and sentences for faults. A fault's id says what it is, so the members' lists are all that the console needs to know. */
+/**
+ * Ids and descriptions of the console's faults. An id encodes the whole fault, so the console can describe a fault from
+ * the members' lists alone.
+ */
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, LINK_HURTS, MEMBER_HURTS } from '../../api/play.ts';
@@ -7,12 +10,12 @@ import type { Role, Text } from '../../api/protocol.ts';
 import { nameOf } from '../../../../shared/ops/language.ts';
 import { text } from '../language.ts';
 
-/** `console.isolate.acceptor-2`, `console.cut.proposer-1.acceptor-2` */
+/** Formats a fault's id, such as `console.isolate.acceptor-2` or `console.cut.proposer-1.acceptor-2`. */
 export function idOf(hurt: Hurt): string {
   return ['console', hurt.kind, keyOf(hurt.member), ...('to' in hurt ? [keyOf(hurt.to)] : [])].join('.');
 }
 
-/** Null for the id of a fault that no console made. */
+/** Parses a fault's id. Returns null if the fault was not injected by a console. */
 export function hurtOf(id: string): Hurt | null {
   const [prefix, named, ...keys] = id.split('.');
   const [member, to] = keys.map(whoOf);

@@ -1,4 +1,4 @@
-/** The stories that a filter selects, as one page of the list; and the page of one story. */
+/** Builds one page of the filtered proposal list, and the detail page of a single proposal. */
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { paragraph, sentence } from '../../../../shared/ops/language.ts';
@@ -18,11 +18,11 @@ import { text } from '../language.ts';
 const ROWS_MAX = 20;
 const NOTICES_MAX = 12;
 const LOGS_MAX = 100;
-/** The changes that a row names. */
+/** The maximum number of changed keys listed in a row. */
 const WRITES_MAX = 3;
-/** How long one proposal stays in the large picture of a busy cluster, so that it can be read. */
+/** On a busy cluster, the large diagram keeps showing the same proposal for this long, so that it can be read. */
 const FEATURE_MS = 2_500;
-/** The same notice within so long is counted, not repeated. */
+/** An identical notice within this time increments a counter instead of adding a line. */
 const REPEAT_MS = 2 * DEFAULT_TIMING.callMs;
 
 const FORGETFUL = text('Members keep only their latest steps, and none over a restart.');
@@ -60,7 +60,7 @@ function goneOf(which: Which, isLive: boolean, log?: string): Text {
   });
 }
 
-/** The function returned makes the listing as it is then. */
+/** Returns a function that builds the current listing for this filter each time it is called. */
 export async function lister(source: Source, names: Names, filter: Filter): Promise<() => Promise<Listing>> {
   const { log, role, outcome, find, slowest = false } = filter;
   const search = find === undefined ? undefined : await searchFor(find, names);
@@ -130,7 +130,10 @@ export async function lister(source: Source, names: Names, filter: Filter): Prom
   };
 }
 
-/** Only a learner can tell whether a command changes a key. Without this wait, renewals of leases would flash up in the list. */
+/**
+ * Whether a store command was just chosen and no learner has applied it yet. Only a learner can tell whether it changes
+ * a key, so it is hidden until then; otherwise lease renewals would flash up in the list.
+ */
 function isOnItsWay({ log, outcome, atMs, steps }: Story): boolean {
   const isNew = outcome === 'chosen' && Date.now() - atMs < FEATURE_MS;
   return isNew && isStoreLog(log) && !steps.some(({ kind }) => kind === 'applied');
@@ -176,7 +179,10 @@ function noticesOf({ others, remarks }: Known, log: string | undefined, untilMs:
   return notices.slice(-NOTICES_MAX).reverse();
 }
 
-/** `stories`: all that were searched. Members are blamed for forgetting only if steps are really missing. */
+/**
+ * Explains an empty list. `stories` are all that were searched. The text mentions the members' limited memory only if
+ * steps are really missing.
+ */
 function emptyOf({ log, role, find, outcome }: Filter, isLive: boolean, stories: readonly Story[]): Listing['empty'] {
   if (isLive && (log ?? role ?? find ?? outcome) === undefined)
     return { isIdle: true, told: text('The members that answer remember no write.') };

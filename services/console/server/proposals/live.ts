@@ -1,4 +1,4 @@
-/** Asks the members for their recent steps: once for all pages, and only while a page looks. */
+/** Fetches the members' recent steps. One poll serves all pages, and none runs while no page is open. */
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { clientHeader } from '../../../../shared/client/client.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
@@ -17,27 +17,27 @@ import type { Past, Seen } from './stories.ts';
 import { roleOf } from './words.ts';
 import { text } from '../language.ts';
 
-/** Limit for the steps that are kept because somebody has seen them. */
+/** The maximum number of steps that the console retains because a page has shown them. */
 const KEPT_MAX = 20_000;
-/** What has waited for less is just on its way. */
+/** A proposal is shown as waiting only after this time; a younger one is simply in flight. */
 const STUCK_MS = DEFAULT_TIMING.roundMs;
 
-/** What one member remembers, as it last said. */
+/** The console's copy of one member's recent steps. */
 export interface Memory {
   readonly witness: Witness;
   readonly start: number;
-  /** When its monotonic clock began, on the console's clock. */
+  /** The time on the console's clock at which the member's monotonic clock was zero. */
   readonly originMs: number;
   readonly steps: readonly Seen[];
   readonly waiting: readonly Seen[];
 }
 
 export function liveSource({ reach: reached }: Setting): Source {
-  /** By address. */
+  /** The steps of each member, by address. */
   let memories = new Map<string, Memory>();
   const kept = new Set<Seen>();
   let joined: { readonly stamp: string; readonly past: Past } | undefined;
-  // Undefined until the acceptors have been changed.
+  // Looks up the current acceptors. Returns undefined if they are still the configured ones.
   const changed = memo(async () => {
     const reach = await reached();
     const present = await withPresentAcceptors(reach, { standbys: false });
@@ -50,12 +50,12 @@ export function liveSource({ reach: reached }: Setting): Source {
     const asked = [...(present ?? reach).endpoints.of('acceptor'), ...others].map(async (place) => {
       const before = memories.get(place.address);
       const memory = await recall(reach, place, before);
-      // After a restart, the same slots may be those of another cluster.
+      // Drop the retained steps when a member restarts: it may now belong to a new cluster that reuses the same slots.
       if (before !== undefined && before.start !== 0 && before.start !== memory.start) kept.clear();
       return [place.address, memory] as const;
     });
     memories = new Map(await Promise.all(asked));
-    // A member may have two addresses.
+    // Deduplicate by start time, because one member may be listed under two addresses.
     const all = [...memories.values()].filter(
       ({ start }, at, list) => start === 0 || list.findIndex((each) => each.start === start) === at,
     );
@@ -98,7 +98,10 @@ async function recall(reach: Reach, place: Place, before: Memory | undefined): P
   return remembered(known, answer, askedMs, Date.now() + 1);
 }
 
-/** The answer was made between `askedMs` and `heardMs`. A member whose clock says otherwise has its steps moved. */
+/**
+ * Merges a member's response into its known steps. The response was produced between `askedMs` and `heardMs` on the
+ * console's clock; if the member's clock disagrees, its steps are shifted into that range.
+ */
 export function remembered(
   before: Memory,
   answer: TraceServiceRecentResponse,

@@ -1,6 +1,6 @@
 /**
- * What stories are about, asked for when a page shows them. A store names its keys, and only those that the page's user may read.
- * A learner reads the value of any other log. One for each feed.
+ * Looks up what the displayed proposals contain. For a store's log, the store returns the changed keys that the page's
+ * user may read. For any other log, a learner returns the value. Each feed has its own instance.
  */
 import { CHANGES_MAX } from '../../../../shared/kv/changes-limits.ts';
 import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
@@ -31,13 +31,13 @@ import { text } from '../language.ts';
 
 export interface Named {
   readonly what?: Text;
-  /** Why a store names no key. */
+  /** Why no changed key is listed: the revision is compacted, or the user may not read it. */
   readonly why?: Text;
   readonly writes?: Row['writes'];
   readonly id?: string | undefined;
 }
 
-/** Which of a story's changes are named. */
+/** Selects which of a proposal's changed keys to list. */
 export interface Focus {
   readonly keyPart?: string | undefined;
   readonly revision?: number | undefined;
@@ -50,16 +50,16 @@ type Revisions = NonNullable<Story['revisions']>;
 const WITHOUT_VALUE: Partial<Record<EntryKind, Text>> = { 'no-op': text('no-op'), session: OPENS_SESSION };
 
 export class Names {
-  /** By log: why its store gave no answer the last time. */
+  /** The error of the last failed lookup, by log. */
   readonly troubles = new Map<string, Told>();
   readonly #setting: Setting;
   readonly #signal: AbortSignal;
   readonly #user: StoreUser | undefined;
   readonly #stores = new Map<string, Promise<NamedStore>>();
   readonly #values = new BoundedMap<string, Named>(CHANGES_MAX);
-  /** The changes that a search has found are asked for once, because the store may read a million deleted keys for one. */
+  /** Caches the changes that a search matched. Fetching one again could make the store read a million deleted keys. */
   readonly #matches = new BoundedMap<string, Named>(CHANGES_MAX);
-  /** By log: the revisions that have the key which is searched for, up to a revision. */
+  /** The search results so far, by log: the matching revisions up to `upTo`. */
   readonly #found = new Map<string, { upTo: number; readonly revisions: number[] }>();
   #learners: Promise<SynodClient> | undefined;
 
@@ -74,13 +74,13 @@ export class Names {
     this.#learners?.then((client) => client.close()).catch(() => undefined);
   }
 
-  /** Undefined if there is no such store. */
+  /** Returns the name of a store's log, or undefined if there is no such store. */
   async logOf(store: string): Promise<string | undefined> {
     const entry = await this.#entry(({ name }) => name === store);
     return entry && `${STORE_LOG_PREFIX}${entry.number}`;
   }
 
-  /** What cannot be had in time is left out. */
+  /** Looks up the content of each story. A lookup that fails or times out gives an empty result. */
   async of(stories: readonly Story[], focusOf: (story: Story) => Focus): Promise<Map<Story, Named>> {
     if (this.#setting.recording !== undefined) return new Map();
     const named = stories.map(async (story): Promise<[Story, Named]> => {
@@ -89,7 +89,10 @@ export class Names {
     return new Map(await Promise.all(named));
   }
 
-  /** The revisions of a store at which a key with this part was changed. Each call looks only at those that are new. */
+  /**
+   * Returns the revisions of a store that changed a key containing `keyPart`. Each call searches only the revisions
+   * added since the last call.
+   */
   async search(log: string, { first, last }: Revisions, keyPart: string): Promise<readonly number[]> {
     if (this.#setting.recording !== undefined) return [];
     const found = this.#found.getOrInsert(log, { upTo: first - 1, revisions: [] });
@@ -101,7 +104,7 @@ export class Names {
     return found.revisions;
   }
 
-  /** Where the proposers remember that the proposals with this id were chosen. */
+  /** Asks the proposers in which logs and slots the proposal with this id was chosen. */
   async slotsOf(given: string): Promise<{ log: string; slot?: number | undefined }[]> {
     const id = parseProposalId(given);
     if (id === undefined || this.#setting.recording !== undefined) return [];
@@ -161,7 +164,7 @@ export class Names {
         text: beforeQuote(text('the keys of {place} cannot be named', { place })),
         quote: quoted(signal.aborted ? 'the store does not answer in time' : messageOf(explained(error))),
       });
-      // A store that is only slow keeps its client, because a new one would have to log in again.
+      // Keep the client after a mere timeout, because a new one would have to log in again.
       if (!signal.aborted) this.#drop(log);
       return undefined;
     }
@@ -180,7 +183,7 @@ export class Names {
         what === undefined ? { what: valueText(entry.value), id: formatProposalId(entry) } : { what },
       );
     } catch (error) {
-      // It is trimmed. Anything else may pass.
+      // OUT_OF_RANGE means that the slot is trimmed, so cache the empty result. Other errors may be temporary.
       if (error instanceof SynodError && error.code === 'OUT_OF_RANGE') this.#values.set(key, {});
     }
     return this.#values.get(key) ?? {};
@@ -212,7 +215,7 @@ export class Names {
     ));
   }
 
-  /** The steps are worth showing without their names. */
+  /** Returns a signal with a timeout, so that a slow lookup does not keep the steps from being shown. */
   #limited(): AbortSignal {
     return AbortSignal.any([this.#signal, AbortSignal.timeout(DEFAULT_TIMING.callMs)]);
   }

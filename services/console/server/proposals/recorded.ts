@@ -1,4 +1,4 @@
-/** Makes the steps that members would remember out of the events of a recording. */
+/** Converts the trace events of a recording into steps, as live members would report them. */
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { TraceMerger, memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced } from '../../../../shared/client/trace.ts';
@@ -13,7 +13,7 @@ import { join } from './stories.ts';
 import type { Seen } from './stories.ts';
 import { text } from '../language.ts';
 
-/** Events that are steps as they are. */
+/** The kinds of events that each become a step directly. */
 const AS_THEY_ARE = new Set<Traced['kind']>([
   ...(['chosen', 'quorum', 'answered', 'learned', 'applied', 'no-op', 'reproposed', 'recovering'] as const),
   ...(['campaign', 'leader', 'rejected', 'collision', 'pause'] as const),
@@ -43,16 +43,20 @@ function lackingIn(events: readonly Traced[]): Text {
     : text(' It has neither the revisions nor the keys of stores.');
 }
 
-/** An event that ends a step finds the one that began it by what both name. Also returns what still waits at the end. */
+/**
+ * Pairs each event that ends a step with the event that began it, by the ballot, slots or proposal id that they share.
+ * Also returns the proposals that are still waiting at the end of the recording.
+ */
 function stepsOf(events: readonly Traced[]): [steps: Seen[], waiting: Seen[]] {
   const begun = new Map<string, Traced>();
   const steps: Seen[] = [];
-  /** By log: the first Accept since a slot was chosen. */
+  /** For each log, the first Accept that was sent since a slot was last chosen. */
   const open = new Map<string, Traced>();
   const withRevisions = new Set(events.flatMap(({ kind, log }) => (kind === 'revision' ? [log] : [])));
   for (const event of events) {
     const { kind, log, first = 0, count } = event;
-    // As in a member's memory, a store's own report of each command takes the place of the learner's report of a whole batch.
+    // As in a live member, a store's `revision` event for each command replaces the learner's `applied` event for the
+    // whole batch.
     if (kind === 'applied' && withRevisions.has(log)) continue;
     if (event.kind === 'revision')
       steps.push({ ...event, kind: 'applied', ms: 0, revision: event.number, revisions: event.revisions ?? 0 });
@@ -86,7 +90,7 @@ function nameOf(
 ): ['begins' | 'ends', string] | undefined {
   const at = ballot === undefined ? '' : formatBallot(ballot);
   const role = ['accept', 'voted', 'prepare', 'promised', 'proposed'].includes(what) ? 'begins' : 'ends';
-  // Neighbouring ranges are joined on their way, but the last slot stays.
+  // Match by the last slot: adjacent slot ranges get merged along the way, which changes only the first slot.
   if (['accept', 'chosen', 'voted', 'accepted'].includes(what)) return [role, `${at} ${first + count}`];
   if (['prepare', 'promised', 'promise'].includes(what) || (what === 'quorum' && phase === 'prepare'))
     return [role, at];
@@ -95,10 +99,13 @@ function nameOf(
     : undefined;
 }
 
-/** The clocks of machines differ. Each member's events are moved as little as lets no message arrive before it was sent. */
+/**
+ * Corrects for clock skew. Each member's events are shifted by the smallest amount such that no message arrives before
+ * it was sent.
+ */
 function aligned(events: readonly Traced[]): Traced[] {
   const merger = new TraceMerger(0);
-  /** By `FROM TO`: the shortest time that a message seems to have taken. */
+  /** The shortest apparent transit time of a message, by `FROM TO`. */
   const least = new Map<string, number>();
   for (const event of events) merger.push(event, 0);
   for (const event of merger.take(Infinity)) {

@@ -1,4 +1,4 @@
-/** Which stories a search finds: by a part of a key or of a log's name, a revision, a slot, or the id of a proposal. */
+/** Searches proposals by part of a key or log name, by revision, by slot, or by proposal id. */
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import type { Focus, Names } from './names.ts';
@@ -13,10 +13,10 @@ const NUMBER_SEARCH = new RegExp(
   'i',
 );
 
-/** For a story that is found, which of its changes to name. */
+/** Returns undefined if the story does not match, and otherwise which of its changed keys to list. */
 export type Match = (story: Story) => Omit<Focus, 'limit'> | undefined;
 
-/** The function returned is called for each look. */
+/** Prepares a search. Call the returned function with the stories of each poll to get their matcher. */
 export async function searchFor(find: string, names: Names): Promise<(stories: readonly Story[]) => Promise<Match>> {
   const [, asSlot, asRevision, digits] = NUMBER_SEARCH.exec(find) ?? [];
   const only = asSlot ?? asRevision;

@@ -1,4 +1,7 @@
-/** A story as the page shows it: its row, its sentence, its lanes and its steps. */
+/**
+ * Converts a story to what the page shows: its row in the list, its summary sentence, and the lanes and steps of its
+ * diagram.
+ */
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { TraceMember } from '../../../../shared/client/trace.ts';
@@ -25,7 +28,7 @@ const VERDICTS: Readonly<Record<Outcome, Pick<Row, 'health' | 'verdict'>>> = {
   unknown: { health: 'bad', verdict: text('unknown') },
 };
 
-/** What is drawn where a step begins, and where it ends. */
+/** For each kind of step, the mark drawn at its start and the mark drawn at its end. */
 const MARKS: Partial<Record<Seen['kind'], readonly [StepKind | undefined, StepKind?]>> = {
   proposed: ['propose'],
   answered: ['propose', 'answered'],
@@ -41,7 +44,10 @@ const MARKS: Partial<Record<Seen['kind'], readonly [StepKind | undefined, StepKi
   collision: [undefined, 'collision'],
   rejected: [undefined, 'reject'],
 };
-/** The marks that a message leads to: the kind of the step that sent it, at the same ballot, and its mark. */
+/**
+ * The arrows of the diagram. For each mark that receives a message, this gives the kind and the mark of the sending
+ * step, which must have the same ballot.
+ */
 const SENDERS: Partial<Record<StepKind, readonly [Seen['kind'], StepKind]>> = {
   promise: ['quorum', 'prepare'],
   quorum: ['promised', 'fsync'],
@@ -53,7 +59,7 @@ const SENDERS: Partial<Record<StepKind, readonly [Seen['kind'], StepKind]>> = {
 interface Mark {
   readonly kind: StepKind;
   readonly step: Seen;
-  /** Milliseconds since the first. */
+  /** Milliseconds since the first mark. */
   readonly ms: number;
 }
 
@@ -61,7 +67,7 @@ export function inOrder<Member extends TraceMember>(members: Iterable<Member>): 
   return [...members].sort((a, b) => ROLE_ORDER.indexOf(roleOf(a)) - ROLE_ORDER.indexOf(roleOf(b)) || a.id - b.id);
 }
 
-/** `wanted`: `acceptor`, `acceptor-2`, or undefined for all. */
+/** Whether a member matches a filter, which is a role (`acceptor`), a member (`acceptor-2`), or undefined for all. */
 export function isOf({ role, id }: TraceMember, wanted: string | undefined): boolean {
   return wanted === undefined || wanted === role || wanted === `${role}-${id}`;
 }
@@ -77,7 +83,7 @@ export function isPartial(story: Story): boolean {
 function marksOf(story: Story, role: string | undefined): Mark[] {
   const marks = [...awaited(story), ...story.steps].flatMap((step): Mark[] => {
     const [begins, ends] = step.kind === 'quorum' && step.phase !== 'prepare' ? [] : (MARKS[step.kind] ?? []);
-    // A recording may not tell when a proposal came.
+    // Omit the start mark if the arrival time is unknown, as it can be in a recording.
     const isKnown = begins !== undefined && (step.ms > 0 || step.kind !== 'answered');
     const kind = begins === 'propose' && step.kind === 'answered' && step.peer !== undefined ? 'forward' : begins;
     const first = isKnown && kind !== undefined ? [{ kind, step, ms: startOf(step) }] : [];
@@ -111,7 +117,7 @@ export function proposalOf(
   role?: string,
 ): Proposal {
   const marks = marksOf(story, role);
-  // It may have steps of a member that has left since.
+  // Give lanes to the members of all steps too, since one of them may have left the cluster.
   const all = [...marks.map(({ step }) => ({ ...step.member, isAnswering: false, sinceMs: 0 })), ...members];
   const lanes = inOrder(new Map(all.map((member) => [memberShort(member), member])).values())
     .filter((member) => isOf(member, role))
@@ -175,7 +181,7 @@ function whatOf(story: Story, why: Text | undefined): Text {
   }
   if (stepsOf(story, 'no-op').length > 0) return text('no-op');
   if (story.isUpkeep === true) return text('changes no key');
-  // A recording may have the values of a store, which are not for everybody who may open the console.
+  // Never show the value of a store command. A recording may contain it, but not every console user may read the store.
   if (isStoreLog(log)) return count > 1 ? text('{count} commands', { count }) : text('a command', { count });
   if (count > 1) return text('{count} proposals', { count });
   if (story.steps.some(({ opensSession }) => opensSession === true)) return OPENS_SESSION;
@@ -183,7 +189,7 @@ function whatOf(story: Story, why: Text | undefined): Text {
   return value === undefined ? text('a proposal') : valueText(value);
 }
 
-/** The step that names the ballot at which it was chosen. */
+/** Returns the step that has the ballot at which the value was chosen. */
 function decisive(story: Story): Seen | undefined {
   return stepsOf(story, 'chosen')[0] ?? stepsOf(story, 'learned')[0];
 }
@@ -192,7 +198,7 @@ function membersOf(steps: readonly Seen[]): TraceMember[] {
   return [...new Map(steps.map(({ member }) => [memberShort(member), member])).values()];
 }
 
-/** Where its phase 1 is, if that is not drawn. */
+/** Returns a note about the earlier phase 1 that this proposal relied on, unless phase 1 is in the diagram. */
 function promisesOf(story: Story): Text[] {
   const step = decisive(story);
   if (step?.ballot === undefined || step.ballot.round === 0 || awaited(story).length > 0) return [];
@@ -240,19 +246,23 @@ function chosenSentence(story: Story, acceptors: number): Text {
       ? text('it was chosen in slot {slots} of {log}', { slots, log })
       : text('{count} proposals were chosen in slots {slots} of {log}', { count: story.count, slots, log }),
   ];
-  // Counts would be too low where steps are missing.
+  // Omit the counts if steps are missing, because they would be too low.
   const votes = isPartial(story)
     ? 0
     : membersOf(stepsOf(story, 'voted').filter((vote) => atOneBallot(vote, decisive(story)))).length;
   const applied = isPartial(story) ? 0 : membersOf(stepsOf(story, 'applied')).length;
-  // Members are not asked at one instant, and forget: the known votes may be fewer than those that chose it.
+  // Mention the votes only if a majority is known. Members are polled at different times and forget old steps, so some
+  // votes may be missing.
   if (votes > acceptors / 2) parts.push(text(' with {votes}', { votes: countText(votes, 'vote'), count: votes }));
   if (applied > 0) parts.push(text(', applied by {learners}', { learners: countText(applied, 'learner'), applied }));
   if (whole?.kind === 'answered') parts.push(text(', and answered after {duration}', { duration: msText(whole.ms) }));
   return sentence(joinTexts(parts));
 }
 
-/** What made its way longer than usual. */
+/**
+ * Returns the opening clause for a proposal that was delayed by a collision, an election or forwarding. Empty
+ * otherwise.
+ */
 function detourOf(story: Story): Text {
   if (stepsOf(story, 'collision').length > 0) return text('after a collision, ');
   const leader = awaited(story).findLast(({ kind, word }) => kind === 'leader' && word === 'taken');

@@ -1,4 +1,7 @@
-/** Joins the members' steps into stories: by their log and slot, and phase 1 by its ballot. The order in which they came has no say. */
+/**
+ * Groups the members' steps into stories, one for each proposal or batch. Steps are matched by log and slot, and those
+ * of phase 1 by ballot. The order in which they arrive does not matter.
+ */
 import { partitionPoint } from '../../../../shared/base/search.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced } from '../../../../shared/client/trace.ts';
@@ -7,39 +10,51 @@ import { formatBallot, sameBallot } from '../../../../shared/paxos/ballot.ts';
 import type { TraceStep } from '../../../../shared/wire/codec/trace.ts';
 import type { Outcome } from '../../api/proposals.ts';
 
-/** A step, and its member. `wallMs` is its end. Only a recording knows `opensSession`. */
+/**
+ * A step together with the member that reported it. `wallMs` is when the step ended. `opensSession` is set only in
+ * recordings.
+ */
 export type Seen = TraceStep & Pick<Traced, 'member' | 'wallMs'> & { readonly opensSession?: boolean };
 
 export interface Story {
   readonly key: string;
   readonly log: string;
-  /** The slots [first, first + count); without a slot, `count` proposals. */
+  /**
+   * The story covers the slots [first, first + count). If `first` is undefined, it covers `count` proposals that have
+   * no slot.
+   */
   readonly first: number | undefined;
   readonly count: number;
   readonly atMs: number;
   readonly outcome: Outcome;
   readonly steps: readonly Seen[];
-  /** Phase 1 of the ballots of those steps, however long ago. It is looked up only for the few stories that are shown. */
+  /**
+   * Returns the phase 1 steps for this story's ballots, however old they are. It is lazy because only the few displayed
+   * stories need it.
+   */
   readonly promises: () => readonly Seen[];
-  /** Of a store: those that it has made. */
+  /** For a store's log, the range of revisions that these slots created. */
   readonly revisions?: { readonly first: number; readonly last: number } | undefined;
-  /** A slot of a store that has changed no key. */
+  /** True for a slot of a store's log that changed no key. */
   readonly isUpkeep?: boolean;
-  /** The slots from this one up to `first` have no story. */
+  /** If set, the slots from this one up to `first` have no story. */
   readonly gapFrom?: number | undefined;
 }
 
 export interface Past {
-  /** The oldest first. */
+  /** Sorted oldest first. */
   readonly stories: readonly Story[];
-  /** The steps that are about a whole log or member, and collisions. */
+  /** Steps that concern a whole log or member, and collisions. */
   readonly others: readonly Seen[];
 }
 
-/** Limit for the steps of what waits, and for those of a phase 1. */
+/** The maximum number of steps kept for a waiting proposal, and for a phase 1. */
 const STEPS_MAX = 60;
 
-/** `waiting`: what the proposers say has no answer now. Nothing else is ever shown as waiting. */
+/**
+ * Builds the stories. `waiting` has the proposals that proposers currently report as unanswered; only those are shown
+ * as waiting.
+ */
 export function join(steps: Iterable<Seen>, waiting: readonly Seen[]): Past {
   const logs = Map.groupBy(steps, ({ log }) => log);
   const stories: Story[] = [];
@@ -79,7 +94,10 @@ function withoutSlot(step: Seen, outcome: Outcome): Story {
   };
 }
 
-/** Members group slots in their own ways, so the log is cut wherever one of them says that chosen slots begin or end. */
+/**
+ * Builds the stories of a log's chosen slots. Members batch slots differently, so the log is split at every boundary of
+ * a chosen range that any member reports.
+ */
 function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<string, Seen[]>): Story[] {
   const proofs = slotted.filter(provesChosen);
   const cuts = [...new Set(proofs.flatMap(({ first = 0, count }) => [first, first + count]))].sort((a, b) => a - b);
@@ -96,7 +114,8 @@ function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<str
   let next = 0;
   return parts.slice(0, -1).flatMap((all, at): Story[] => {
     const steps = withoutLostVotes(all);
-    // A learner that catches up applies old slots now, so its steps alone make no story.
+    // Learner steps alone do not make a story, because a learner that is catching up applies slots that were chosen
+    // long ago.
     if (!steps.some(provesChosen) || steps.every(({ kind }) => kind === 'learned' || kind === 'applied')) return [];
     const [first = 0, end = 0] = cuts.slice(at, at + 2);
     const gapFrom = next < first ? next : undefined;
@@ -105,7 +124,8 @@ function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<str
     const revisions = applied?.revisions
       ? { first: applied.revision - applied.revisions + 1, last: applied.revision }
       : undefined;
-    // What opens a session or is a no-op is learned, but the store never sees it.
+    // A slot that was learned but never applied, although later slots were, is a no-op or opens a session. The store
+    // never sees those.
     const isPassed = applied === undefined && first < lastApplied && steps.some(({ kind }) => kind === 'learned');
     const isUpkeep = isStoreLog(log) && (isPassed || (applied?.revisions === 0 && applied.revision > 0));
     const atMs = steps.reduce((least, step) => Math.min(least, startOf(step)), Infinity);
@@ -118,7 +138,10 @@ function chosenIn(log: string, slotted: readonly Seen[], rounds: ReadonlyMap<str
   });
 }
 
-/** A vote at another ballot may be for a value that lost the slot, unless a proposer has taken such votes up. */
+/**
+ * Drops votes at ballots other than the winning one, because they may be for a different value. They stay if a proposer
+ * re-proposed or recovered the slot, or saw a collision.
+ */
 function withoutLostVotes(steps: Seen[]): Seen[] {
   if (steps.some(({ kind }) => kind === 'reproposed' || kind === 'collision' || kind === 'recovering')) return steps;
   const ballots = steps.filter(provesChosen).map(({ ballot }) => ballot);
@@ -146,7 +169,7 @@ export function hasRevision({ revisions }: Story, revision: number): boolean {
   return revisions !== undefined && revisions.first <= revision && revision <= revisions.last;
 }
 
-/** By the key of a row. A slot is found in whichever story has it now. */
+/** Finds a story by its row key. A key that names a slot matches whichever story now contains that slot. */
 export function storyAt({ stories }: Past, key: string): Story | undefined {
   const [, slot, log] = /^(\d+)@(.*)$/s.exec(key) ?? [];
   return stories.find((story) => story.key === key || (story.log === log && hasSlot(story, Number(slot))));

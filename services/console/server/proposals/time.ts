@@ -1,4 +1,4 @@
-/** Where the time of a story went. Each duration is one that a single member has measured. */
+/** Works out where a proposal's time was spent. Every duration used here was measured on a single member's clock. */
 import { msText } from '../../../../shared/ops/language.ts';
 import type { Text } from '../../api/protocol.ts';
 import { startOf } from './stories.ts';
@@ -6,19 +6,22 @@ import type { Seen, Story } from './stories.ts';
 import { memberNameOf, sameMember } from './words.ts';
 import { text } from '../language.ts';
 
-/** Where a recording does not tell when a proposal came: an Accept so soon after phase 1 has waited for it. Milliseconds. */
+/**
+ * A recording may lack a proposal's arrival time. An Accept within this many milliseconds after phase 1 is then assumed
+ * to have waited for it.
+ */
 const SOON_MS = 50;
 
 function longest(steps: readonly Seen[], isWanted: (step: Seen) => boolean): Seen | undefined {
   return steps.filter(isWanted).sort((a, b) => b.ms - a.ms)[0];
 }
 
-/** From its arrival to its answer, at the member that waited longest. */
+/** Returns the step that spans the proposal from arrival to response, at the member that waited longest. */
 export function wholeOf({ steps }: Story): Seen | undefined {
   return longest(steps, ({ kind, ms }) => ms > 0 && (kind === 'answered' || kind === 'proposed' || kind === 'chosen'));
 }
 
-/** Its phase 1, if it waited for that. */
+/** Returns the steps of phase 1 if the proposal had to wait for it, and none otherwise. */
 export function awaited(story: Story): readonly Seen[] {
   const [promises, outcome] = [story.promises(), story.outcome];
   const sinceMs = story.atMs - (wholeOf(story)?.kind === 'chosen' ? SOON_MS : 0);
@@ -28,14 +31,14 @@ export function awaited(story: Story): readonly Seen[] {
   return isAwaited || outcome === 'waiting' ? promises : [];
 }
 
-/** The step that took most of the time. */
+/** Describes the step that took the largest part of the proposal's time. */
 export function causeOf(story: Story): Text | undefined {
   const whole = wholeOf(story);
   if (whole === undefined || story.outcome !== 'chosen') return undefined;
   const { steps } = story;
   const round = longest(steps, ({ kind }) => kind === 'chosen');
   const roundMs = Math.min(whole.ms, round?.ms ?? whole.ms);
-  // A sync that took longer than the round was not waited for.
+  // Ignore an fsync that took longer than phase 2 as a whole, since the quorum did not wait for it.
   const sync = longest(steps, ({ kind, ms }) => kind === 'voted' && ms <= roundMs);
   const own = (member: Seen['member'] | undefined, wanted: Seen['kind']): Seen | undefined =>
     longest(steps, (step) => member !== undefined && step.kind === wanted && sameMember(step.member, member));
@@ -49,7 +52,7 @@ export function causeOf(story: Story): Text | undefined {
   if (round !== undefined) {
     const ledMs = Math.min(whole.ms, Math.max(roundMs, own(round.member, 'answered')?.ms ?? 0));
     const restMs = whole.ms - ledMs - applyMs;
-    // Without a vote, it is not known whether the disks were slow.
+    // If no vote is known, disk time cannot be told apart from network time.
     const votes = sync === undefined ? text('the wait for votes') : text('messages to and from the acceptors');
     parts.push([roundMs - (sync?.ms ?? 0), votes]);
     if (awaited(story).length > 0) parts.push([ledMs - roundMs + restMs, text('the wait for a leader’s promises')]);

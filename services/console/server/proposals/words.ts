@@ -1,4 +1,4 @@
-/** Members, logs and events in the sentences of the view "proposals". */
+/** Describes members, logs and events for the sentences of the Proposals view. */
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import { showName } from '../../../../shared/ops/text.ts';
@@ -13,7 +13,7 @@ import { text } from '../language.ts';
 /** A client opens a session before its first proposal, and that takes a slot of its own. */
 export const OPENS_SESSION = text('a client opens its session');
 
-/** No client reports steps. */
+/** Narrows a member's role. The cast is safe because clients never report steps. */
 export function roleOf({ role }: TraceMember): Role {
   return role as Role;
 }
@@ -33,7 +33,7 @@ export function logNameOf(log: string): Text {
   return number === String(DEFAULT_STORE.number) ? text('the store') : text('store {number}', { number });
 }
 
-/** `log orders`, `the store` */
+/** Names a log within a sentence: `log orders`, or `the store`. */
 export function placeOf(log: string): Text {
   const name = logNameOf(log);
   return isStoreLog(log) ? name : text('log {name}', { name });
@@ -49,7 +49,10 @@ export function valueText(value: Uint8Array): Text {
   return verbatim(`“${plainTextOf(escaped) ?? escaped}${value.length > PREVIEW_BYTES ? '…' : ''}”`);
 }
 
-/** A sentence that a quote follows. The Chinese page has a button in its place. */
+/**
+ * Makes a sentence that introduces a member's message. In English it ends with a colon. In Chinese it keeps its full
+ * stop, because the page shows a button instead of the message.
+ */
 export function beforeQuote(clause: Text): Text {
   const whole = sentence(clause);
   return { ...whole, en: whole.en.replace(/\.$/, ':') };
@@ -57,7 +60,7 @@ export function beforeQuote(clause: Text): Text {
 
 type News = Pick<Notice, 'health' | 'told' | 'quote'>;
 
-/** For an event that people want to hear of, whatever proposal it belongs to. */
+/** Describes a noteworthy event, such as a leader change or a rejection. Returns undefined for routine events. */
 export function noticeOf(event: Traced): News | undefined {
   const say = (health: Health, words: (log: Text) => Text, quote?: string): News => {
     const [who, action] = [memberNameOf(event.member), words(placeOf(event.log))];

@@ -1,4 +1,7 @@
-/** Changes of a store. Each is sent once, and a key is changed only if it still is what the user saw. */
+/**
+ * Writes to a store. Each write is sent only once, and changes a key only if it is still at the revision that the user
+ * saw.
+ */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { toCompare, foundBy, toRequestOp, toRangeOp } from '../../../../shared/client/store/requests.ts';
@@ -30,7 +33,7 @@ export async function revokeLease(client: StoreClient, { lease }: { readonly lea
   return { revision: Number(header?.revision) };
 }
 
-/** A key that exists keeps its lease. */
+/** Puts a value if the key is unchanged. An existing key keeps its lease. */
 function write(client: StoreClient, wish: Guarded, value: Uint8Array): Promise<Written> {
   const put = PutRequest.fromPartial({ key: keyBytes(wish.key), value, ignoreLease: wish.seen > 0 });
   return ifUnchanged(client, wish, { request: { $case: 'requestPut', value: put } });

@@ -1,4 +1,7 @@
-/** Any bytes as a text that can be read, typed and put into an address. Unlike base64, it keeps the slashes of a key, and its prefixes. */
+/**
+ * Converts arbitrary bytes to and from escaped text that can be read, typed and put into a URL. Unlike base64, this
+ * form preserves a key's slashes and prefixes.
+ */
 import { isUtf8 } from 'node:buffer';
 import { StringDecoder } from 'node:string_decoder';
 import { INVISIBLE, KEY_ESCAPE } from '../../api/characters.ts';
@@ -6,7 +9,7 @@ import { INVISIBLE, KEY_ESCAPE } from '../../api/characters.ts';
 export const PREVIEW_BYTES = 120;
 const ESCAPED = new RegExp(String.raw`\\|${INVISIBLE}`, 'gu');
 
-/** The same memory. */
+/** Wraps bytes in a Buffer without copying them. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
@@ -25,7 +28,7 @@ export function keyText(key: Uint8Array): string {
   return text;
 }
 
-/** The bytes of a character in UTF-8 that begins with this one; 0 if none does. */
+/** Returns the length of the UTF-8 character that starts with this byte, or 0 if no character does. */
 function lengthAfter(first: number): number {
   if (first < 0x80) return 1;
   if (first < 0xc2 || first > 0xf4) return 0;
@@ -43,7 +46,7 @@ function escaped(byte: number): string {
   return byte === 0x5c ? '\\\\' : `\\x${byte.toString(16).padStart(2, '0')}`;
 }
 
-/** The reverse of `keyText`. A backslash that begins no escape stands for itself. */
+/** The reverse of `keyText`. A backslash that does not start an escape sequence is taken literally. */
 export function keyBytes(text: string): Buffer {
   const parts = text.split(KEY_ESCAPE).map((part, at) => {
     if (at % 2 === 0) return Buffer.from(part);
@@ -52,10 +55,10 @@ export function keyBytes(text: string): Buffer {
   return Buffer.concat(parts);
 }
 
-/** The beginning of a value: as text, or with escapes if it is no UTF-8. */
+/** Returns the start of a value as text, with escapes if it is not valid UTF-8. */
 export function previewOf(value: Uint8Array): string {
   const [head, isCut] = [bufferOf(value).subarray(0, PREVIEW_BYTES), value.length > PREVIEW_BYTES];
-  // This leaves out a character that is cut in two.
+  // StringDecoder omits a final character that the truncation has split.
   const text = isCut ? new StringDecoder().write(head) : head.toString();
   return (text.includes('\ufffd') ? keyText(head) : text) + (isCut ? '…' : '');
 }

@@ -1,4 +1,4 @@
-/** The latest changes below a prefix. */
+/** The feed of the latest changes to keys with a given prefix. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CompactedError } from '../../../../shared/client/errors.ts';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
@@ -14,7 +14,10 @@ import { readableParts } from './reader.ts';
 import type { Reader } from './reader.ts';
 
 const ROWS = 50;
-/** What a watch may bring between two looks, where a change counts as at least `CHANGE_BYTES`. Beyond that it ends, and rests. */
+/**
+ * The most data that the watches may deliver between two updates of the page, counting each change as at least
+ * `CHANGE_BYTES`. A watch that exceeds it is closed, and reopened after `REST_MS`.
+ */
 const BYTES_MAX = 2 * 1024 * 1024;
 const CHANGE_BYTES = 2_048;
 const REST_MS = 3 * LOOK_MS;
@@ -37,12 +40,12 @@ export async function* followChanges(
       try {
         for await (const event of follow(reader.client, span, { from: BigInt(upTo + 1), signal })) {
           const change = keptOf(event);
-          // Another watch may have brought later revisions already.
+          // Insert in revision order, because another range's watch may already have delivered later revisions.
           rows.splice(rows.findLastIndex(({ revision }) => revision > change.revision) + 1, 0, change);
           rows.splice(ROWS);
           seen++;
           bytes += Math.max(CHANGE_BYTES, event.kv?.value.length ?? 0);
-          // The rest of a revision may be missing, so it counts as skipped.
+          // If the watch stops here, the rest of this revision may be missed, so count the revision as skipped.
           upTo = change.revision - Number(bytes > BYTES_MAX);
           if (bytes > BYTES_MAX) break;
         }
@@ -52,7 +55,7 @@ export async function* followChanges(
       await sleep(REST_MS, undefined, { signal });
       const now = await revisionAt(reader, prefix, signal);
       missed += now - upTo;
-      // Watches that rest together miss the same revisions.
+      // Take the maximum, not the sum: watches that pause together miss the same revisions.
       skipped = Math.max(skipped, missed);
       upTo = now;
     }
@@ -73,14 +76,14 @@ export async function* followChanges(
   }
 }
 
-/** Most changes are never shown, so bytes become text only at a look. */
+/** A change in raw form. Most changes are never shown, so bytes are converted to text only when the page is updated. */
 interface Kept extends Pick<KeyChange, 'type' | 'revision'> {
   readonly key: Uint8Array;
-  /** Of the value: enough for its preview. */
+  /** The first bytes of the value, enough for its preview. */
   readonly head: Uint8Array;
 }
 
-/** With copies, because a part of a message would keep all of it in memory. */
+/** Copies the bytes, because a view into the message would keep the whole message in memory. */
 function keptOf({ type, kv }: Event): Kept {
   return {
     key: new Uint8Array(kv?.key ?? []),

@@ -1,4 +1,4 @@
-/** One key: what it is, and what it was. */
+/** The feed of one key: its current value, earlier values and history. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { read } from '../../../../shared/client/store/store.ts';
@@ -14,7 +14,10 @@ import { versionOf } from './value.ts';
 import { Scheduler } from '../../../../shared/base/scheduler.ts';
 import type { Steps } from '../../../../shared/base/scheduler.ts';
 
-/** A large value takes time to parse, and many feeds may get theirs in one tick. They share the event loop, so they share this. */
+/**
+ * Parsing a large value is slow, and many feeds may receive one in the same tick. All feeds share this scheduler, so
+ * that parsing does not block the event loop for long.
+ */
 const PARSING = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });
 
 function* parse(kv: KeyValue, form: Form | undefined, signal: AbortSignal): Steps<Version> {
@@ -38,7 +41,7 @@ export async function keyAt(
   }
 }
 
-/** `patienceMs`: how long deletions are looked for. */
+/** Follows one key. `patienceMs` limits the search for past deletions. */
 export function followKey(
   client: StoreClient,
   wish: KeyWish,
@@ -59,7 +62,7 @@ export function followKey(
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
     const earlier = await shownAt(wish.at, wish.form);
-    // Two versions are compared in one form.
+    // Show all versions in the same form, so that they can be compared.
     const form = typeof earlier === 'object' ? earlier.form : wish.form;
     const present = kv && (await shown(kv, form));
     const against = await shownAt(wish.against, form);

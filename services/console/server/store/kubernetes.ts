@@ -1,6 +1,7 @@
 /**
- * Objects as Kubernetes stores them: `k8s\0` and a protobuf envelope. Without the schemas of the kinds, only the envelope and the
- * metadata have names; other fields go by their numbers, and what they hold is a guess.
+ * Decodes objects as Kubernetes stores them: `k8s\0` followed by a protobuf envelope. The schemas of the kinds are not
+ * available, so only the envelope and the metadata get field names. Other fields are shown by number, and their types
+ * are guessed.
  */
 import { isUtf8 } from 'node:buffer';
 import type { Field } from '../../api/store.ts';
@@ -9,10 +10,10 @@ const MAGIC = Buffer.from('k8s\0');
 const FIELDS_MAX = 1_500;
 const DEPTH_MAX = 24;
 const TEXT_MAX = 1_000;
-/** Fields of one message that are read. */
+/** The maximum number of fields in one protobuf message. */
 const PARTS_MAX = 20_000;
 
-/** What the fields of a message mean, by number. */
+/** The names and types of a message's fields, by field number. */
 type Schema = Readonly<Record<number, readonly [name: string, kind?: Schema | 'map' | 'time']>>;
 
 const METADATA: Schema = {
@@ -52,7 +53,7 @@ export interface KubernetesObject {
   readonly isCut: boolean;
 }
 
-/** Undefined if the value is none. */
+/** Decodes a Kubernetes object. Returns undefined if the value is not one. */
 export function kubernetesOf(value: Buffer): KubernetesObject | undefined {
   if (!value.subarray(0, MAGIC.length).equals(MAGIC)) return undefined;
   const tree = new Tree();
@@ -60,7 +61,7 @@ export function kubernetesOf(value: Buffer): KubernetesObject | undefined {
   return fields && { fields, isCut: tree.isCut };
 }
 
-/** Makes fields until there are too many. */
+/** Builds the tree of fields, and stops at the limits on size and depth. */
 class Tree {
   isCut = false;
   #left = FIELDS_MAX;
@@ -81,7 +82,7 @@ class Tree {
     const fields: Field[] = [];
     const maps = new Map<string, Field[]>();
     for (const { number, value } of parts) {
-      // Kubernetes writes every text that is not set as an empty one.
+      // Skip empty strings, which Kubernetes writes for every unset string field.
       if (typeof value !== 'bigint' && value.length === 0) continue;
       if (!this.#hasRoom(depth)) break;
       const [name, kind] = schema[number] ?? [`#${number}`];
@@ -113,7 +114,7 @@ class Tree {
   #short(text: string): string {
     const isLong = text.length > TEXT_MAX;
     this.isCut ||= isLong;
-    // Long texts use up the room as well.
+    // Every 100 characters count as one more field against the size limit.
     this.#left -= Math.floor(Math.min(text.length, TEXT_MAX) / 100);
     return isLong ? `${text.slice(0, TEXT_MAX)}…` : text;
   }
@@ -125,7 +126,10 @@ class Tree {
   }
 }
 
-/** Many words are valid messages by chance. Messages nearly always have a control character: the tag of field 1 is a line feed. */
+/**
+ * Guesses whether bytes are text rather than a nested message. Many words happen to parse as protobuf, but real
+ * messages nearly always contain a control character (the tag of field 1 is a line feed).
+ */
 function isPlain(bytes: Buffer): boolean {
   return isUtf8(bytes) && !bytes.some((byte) => byte < 0x20);
 }
@@ -140,7 +144,10 @@ function bytesAt(parts: readonly Part[] | undefined, number: number): Buffer {
   return typeof value === 'object' ? value : Buffer.alloc(0);
 }
 
-/** The fields of a protobuf message; undefined if the bytes are none. Kubernetes uses no numbers of a fixed width. */
+/**
+ * Splits a protobuf message into its fields, or returns undefined if the bytes are not a message. Fixed-width numbers
+ * are not supported, because Kubernetes uses none.
+ */
 function partsOf(bytes: Buffer): Part[] | undefined {
   let at = 0;
   const varint = (): bigint | undefined => {

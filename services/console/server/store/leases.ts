@@ -1,4 +1,7 @@
-/** Leases, and the locks and elections that hang on them. The API of etcd lists all keys of a lease only in one piece. */
+/**
+ * The feeds of leases, and of the lock and election queues built on them. etcd's API cannot page through the keys of a
+ * lease.
+ */
 import { hasReason } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { ALL_KEYS, isTooLarge, readPages } from '../../../../shared/client/store/keys.ts';
@@ -16,18 +19,18 @@ import type { Reader } from './reader.ts';
 
 const LEASE_ROWS = 25;
 const KEYS_SHOWN = 10;
-/** A page of lines ends with the lease at which it has so many, or after so many leases. */
+/** A page of queues ends once it has `LINE_ROWS` queues, or `LINE_LEASES` leases have been inspected. */
 const LINE_ROWS = 24;
 const LINE_LEASES = 200;
 const PLACES_SHOWN = 8;
-/** The store sorts all keys of a line to find the first. */
+/** Longer queues are not listed, because the store has to sort all of a queue's keys to find its head. */
 const SORTED_MAX = 10_000;
 
 interface Paged extends InStore {
   readonly from: string;
 }
 
-/** The ids from which a page is made, and how many leases the store has. */
+/** The lease ids for one page, and the store's total number of leases. */
 interface Listed {
   readonly ids: readonly bigint[];
   readonly total: number;
@@ -36,7 +39,7 @@ interface Listed {
 
 type Ask = () => Promise<readonly { readonly ID: bigint }[]>;
 
-/** A line as it was read last. `mark` changes with its first keys, and with its length. */
+/** A cached queue. `mark` is a fingerprint that changes when its first keys or its length change. */
 interface Known {
   readonly line: Line;
   readonly mark: string;
@@ -70,7 +73,7 @@ export function followLines(reader: Reader, wish: Paged, signal: AbortSignal, al
   let listed: Listed;
   let known = new Map<string, Known>();
   const stamp = async (): Promise<string> => {
-    // A read of a key would need the right to that key.
+    // Get the store's revision from a lease request, because reading a key would need the right to that key.
     const request = { ID: 0n, keys: false };
     const { header } = await client.ask(LeaseService.leaseTimeToLive, request, { effect: 'none', signal });
     listed = await idsFrom(reader, wish, signal, all);
@@ -80,12 +83,13 @@ export function followLines(reader: Reader, wish: Paged, signal: AbortSignal, al
     const { ids, total, isLimited } = listed;
     const { names, examined } = await namesAmong(client, ids.slice(0, LINE_LEASES), signal);
     const lines: Known[] = [];
-    // One after the other: the values of each may take megabytes.
+    // Read the queues one at a time, because the values of each may take megabytes.
     for (const name of names)
       try {
         lines.push(await lineNamed(client, name, signal, known.get(name)));
       } catch (error) {
-        // A user may be allowed their own key, but not the rest of its line.
+        // Skip a queue that the user may not read. Users can have access to their own key but not to the others in its
+        // queue.
         if (!hasReason(error, 'permission-denied')) throw error;
       }
     known = new Map(lines.map((each) => [each.line.name, each]));
@@ -95,7 +99,7 @@ export function followLines(reader: Reader, wish: Paged, signal: AbortSignal, al
   return live({ stamp, look, everyMs: 1_000 }, signal);
 }
 
-/** In the order of the ids, in which rows stay where they are while leases are renewed. */
+/** Lists the lease ids of one page. They are sorted by id, so that rows do not move when leases are renewed. */
 async function idsFrom(reader: Reader, wish: Paged, signal: AbortSignal, all: LeaseIds): Promise<Listed> {
   const { client, user, readable } = reader;
   const list = async (): ReturnType<Ask> =>
@@ -128,10 +132,13 @@ function textAt(ids: readonly bigint[], at: number): string | undefined {
   return id === undefined ? undefined : leaseText(id);
 }
 
-/** `unlisted`: why `keys` is empty, although the lease has keys. */
+/** A lease. `unlisted` is set if its keys could not be listed, and gives the reason. */
 type Lease = LeaseTimeToLiveResponse & { readonly unlisted: Unlisted | undefined };
 
-/** Without those that have ended meanwhile. Only what `shown` makes of a lease waits for the others: its keys may take megabytes. */
+/**
+ * Fetches leases in parallel, and skips those that have ended. Each is reduced by `shown` as soon as it arrives,
+ * because its list of keys may take megabytes.
+ */
 async function leasesOf<T>(
   client: StoreClient,
   ids: readonly bigint[],
@@ -153,7 +160,10 @@ async function leasesOf<T>(
   return (await Promise.all(asked)).flat();
 }
 
-/** The first lines in which a lease has a key: whoever holds or waits has the key `NAME/LEASE` on that lease. */
+/**
+ * Returns the names of the first queues in which a lease has a key. Each holder or waiter has a key `NAME/LEASE`
+ * attached to its lease.
+ */
 function linesOf({ ID, keys }: Lease): { readonly ID: bigint; readonly lines: readonly string[] } {
   const ending = Buffer.from(`/${ID.toString(16)}`);
   const own = keys.filter((key) => ending.equals(key.subarray(-ending.length)));
@@ -175,7 +185,7 @@ async function namesAmong(
   return upTo(ids.length);
 }
 
-/** The store gives values only whole, so they are read only when the line has changed. */
+/** Reads a queue. The store cannot truncate values, so they are fetched only if the queue has changed since `known`. */
 async function lineNamed(client: StoreClient, name: string, signal: AbortSignal, known?: Known): Promise<Known> {
   const bytes = keyBytes(name);
   const length = Number((await read(client, { ...lineOf(bytes), countOnly: true }, { signal })).count);
@@ -183,7 +193,7 @@ async function lineNamed(client: StoreClient, name: string, signal: AbortSignal,
   const first = async (keysOnly: boolean): Promise<Known> => {
     const upTo = (limit: number): Promise<RangeResponse> =>
       read(client, { ...firstOf(bytes), limit: BigInt(limit), keysOnly }, { signal });
-    // One place always fits into an answer.
+    // If the response is too large, ask for a single key, which always fits.
     const { kvs, count } = await upTo(PLACES_SHOWN).catch((error: unknown) => {
       if (!isTooLarge(error)) throw error;
       return upTo(1);
@@ -191,7 +201,7 @@ async function lineNamed(client: StoreClient, name: string, signal: AbortSignal,
     const marks = kvs.map(({ key, modRevision }) => [keyText(key), Number(modRevision)]);
     return { line: lineWith(name, kvs, Number(count)), mark: JSON.stringify([Number(count), marks]) };
   };
-  // The mark is always that of the keys alone: with their values, fewer may fit.
+  // Always compute the fingerprint from a keys-only read, because a read with values may return fewer keys.
   const { mark } = await first(true);
   return mark === known?.mark ? known : { ...(await first(false)), mark };
 }
@@ -204,20 +214,29 @@ function lineWith(name: string, kvs: readonly KeyValue[], length: number): Line 
     lease: lease === 0n ? undefined : leaseText(lease),
     hasTurn: at === 0,
   }));
-  // The two differ only in that candidates say who they are.
+  // An election differs from a lock only in that its candidates store a value.
   const kind = kvs.some(({ value }) => value.length > 0) ? 'election' : 'lock';
   return { name, kind, places, length, waiting: Math.max(0, length - 1) };
 }
 
-/** A list is kept for 1 ms per this many leases: a few are always fresh, and 5,000 are a second old. */
+/**
+ * A list of leases is cached for 1 ms per this many leases. So a short list is always fresh, and one of 5,000 is up to
+ * a second old.
+ */
 const LEASES_PER_MS = 5;
 const KEPT_MS_MAX = 60_000;
 
-/** The API of etcd lists all leases of a store only in one piece. So all pages of one user share a list, and a long one is asked for seldom. */
+/**
+ * Caches the lease ids of each store and user. etcd's API cannot page through leases, so all pages of one user share a
+ * list, and longer lists are refreshed less often.
+ */
 export class LeaseIds {
   readonly #lists = new Map<string, Promise<BigUint64Array>>();
 
-  /** Sorted, and without a sign. `ask` belongs to one page, and fails when that goes: the others then ask for themselves. */
+  /**
+   * Returns the ids as sorted unsigned numbers. `ask` belongs to one page and fails if that page closes; the other
+   * waiting pages then retry with their own.
+   */
   of(name: string, ask: Ask): Promise<BigUint64Array> {
     const kept = this.#lists.get(name);
     if (kept !== undefined) return kept.catch(() => this.of(name, ask));

@@ -1,4 +1,4 @@
-/** How the feeds of this view stay up to date. */
+/** The polling loop that keeps the feeds of the Store view up to date. */
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
@@ -8,21 +8,27 @@ import { readableParts } from './reader.ts';
 import type { Reader } from './reader.ts';
 
 export const LOOK_MS = 4 * DEFAULT_TIMING.heartbeatMs;
-/** A feed rests so many times as long as it has worked, so that a costly page cannot keep a learner busy. */
+/**
+ * After each poll, a feed sleeps at least this many times as long as the poll took, so that an expensive page cannot
+ * keep a learner busy.
+ */
 const REST = 4;
 const REST_MS_MAX = 10_000;
 
 export interface Looking<T> {
-  /** Cheap, and different whenever `look` may be. It also finds out that the store no longer answers. */
+  /**
+   * Returns a cheap token that changes whenever the result of `look` may have changed. Calling it also detects an
+   * unreachable store.
+   */
   readonly stamp: () => Promise<number | string>;
   readonly look: () => Promise<T>;
-  /** The stamp of a look that the caller has made already. */
+  /** The stamp of a result that the caller has already sent. */
   readonly seen?: number;
-  /** Default `LOOK_MS`. */
+  /** The polling interval. Default: `LOOK_MS`. */
   readonly everyMs?: number;
 }
 
-/** Looks whenever the stamp has changed, and yields what differs from the look before. */
+/** Calls `look` whenever the stamp has changed, and yields each result that differs from the previous one. */
 export async function* live<T>(
   { stamp, look, seen, everyMs = LOOK_MS }: Looking<T>,
   signal: AbortSignal,
@@ -33,7 +39,7 @@ export async function* live<T>(
     const now = await stamp();
     const value: T | undefined = now === stamped ? undefined : await look();
     const tookMs = performance.now() - start;
-    // A feed keeps only a digest, because there may be many, each with a large value.
+    // Keep only a hash of the last result, because there may be many feeds, each with a large value.
     const digest: string = value === undefined ? sent : hash('sha256', JSON.stringify(value));
     if (value !== undefined && digest !== sent) yield value;
     [stamped, sent] = [now, digest];
@@ -41,7 +47,10 @@ export async function* live<T>(
   }
 }
 
-/** The current revision, by a read of one key with the prefix. The store refuses that if the user may read no such key. */
+/**
+ * Gets the current revision by reading one key with the prefix. The store refuses the read if the user may read no such
+ * key.
+ */
 export async function revisionAt(reader: Reader, prefix: Uint8Array, signal: AbortSignal): Promise<number> {
   const span = spanOf(prefix, true);
   const [{ key } = span] = readableParts(reader, span);

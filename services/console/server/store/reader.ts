@@ -1,4 +1,7 @@
-/** What the user of a feed may read. The store refuses a range that has any other key, so feeds ask only for the readable parts. */
+/**
+ * Determines which key ranges a feed's user may read. The store refuses a whole range if any part is forbidden, so
+ * feeds request only the readable parts.
+ */
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { ALL_KEYS } from '../../../../shared/client/store/keys.ts';
 import type { Span } from '../../../../shared/client/store/keys.ts';
@@ -11,11 +14,11 @@ import { AuthService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { OpenStore } from './stores.ts';
 
 export interface Reader extends Pick<OpenStore, 'client' | 'user'> {
-  /** In order, and without overlaps. Undefined if the user is not known to be limited. */
+  /** The readable ranges, sorted and disjoint. Undefined if the user has no known restriction. */
   readonly readable?: readonly Bounds[] | undefined;
 }
 
-/** Every user may ask the store for their own roles. */
+/** Looks up the user's readable ranges. This needs no special right, since every user may query their own roles. */
 export async function readerFor({ client, user }: OpenStore, signal: AbortSignal): Promise<Reader> {
   return { client, user, readable: user === undefined ? undefined : await findReadable(client, user, signal) };
 }
@@ -23,7 +26,7 @@ export async function readerFor({ client, user }: OpenStore, signal: AbortSignal
 async function findReadable(client: StoreClient, name: string, signal: AbortSignal): Promise<Reader['readable']> {
   const how = { effect: 'none', signal } as const;
   const { roles } = await client.ask(AuthService.userGet, { name }, how);
-  // This role has all rights, and can be granted without being added.
+  // The root role has all rights, and can be granted even if it was never created, so do not look it up.
   if (roles.includes(ROOT)) return undefined;
   const answers = await Promise.all(roles.map((role) => client.ask(AuthService.roleGet, { role }, how)));
   const granted = answers
@@ -48,7 +51,7 @@ export function readableParts({ readable }: Reader, span: Span): Span[] {
     });
 }
 
-/** Whether the span may have keys that the user does not see. */
+/** Whether part of the span is outside the user's readable ranges. */
 export function isLimitedIn({ readable }: Reader, span: Span): boolean {
   const wanted = boundsOf(span.key, span.rangeEnd);
   const covers = ({ from, below }: Bounds): boolean =>

@@ -1,20 +1,29 @@
-/** Requests that come together share their connections. With TLS, a handshake for each would keep the console from all else. */
+/**
+ * Lets feeds that open at about the same time share a store client. With TLS, one handshake per feed would leave the
+ * console no time for anything else.
+ */
 import { realClock } from '../../../../shared/process/clock.ts';
 import type { Clock } from '../../../../shared/base/clock.ts';
 import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 
-/** Short, because the port of a deleted store can be given to a new one. */
+/**
+ * How long an opened client is offered to new feeds. It is short, because a deleted store's port can be reused by a new
+ * store.
+ */
 export const OFFERED_MS = DEFAULT_TIMING.tickMs;
-/** So many feeds share a client at most. Each may have 25 calls under way, and a connection takes 1,024. */
+/** The maximum number of feeds per client. Each feed may have 25 calls in flight, and a connection allows 1,024. */
 export const FEEDS_MAX = 16;
 
 interface Shared<Client> {
   readonly client: Promise<Client>;
-  /** The feeds that use it, and one more while it is offered. */
+  /** The reference count: one per feed, plus one while the client is offered to new feeds. */
   holders: number;
 }
 
-/** Feeds with an equal target, such as a store and a login, get the same client while it is opened, and for `OFFERED_MS` after that. */
+/**
+ * Gives feeds with an equal target (such as a store and a login) the same client, while it is being opened and for
+ * `OFFERED_MS` afterwards.
+ */
 export class SharedClients<Target, Client extends { close: () => void }> {
   readonly #open: (target: Target) => Promise<Client>;
   readonly #clock: Pick<Clock, 'after'>;
@@ -25,7 +34,10 @@ export class SharedClients<Target, Client extends { close: () => void }> {
     this.#clock = clock;
   }
 
-  /** Call `release` once. Others go on with the client, so each call on it needs a signal of its own. */
+  /**
+   * Returns a shared client; call `release` exactly once. Releasing does not cancel calls while other feeds use the
+   * client, so pass an abort signal to each call.
+   */
   take(target: Target): { readonly client: Promise<Client>; readonly release: () => void } {
     const key = JSON.stringify(target);
     const offered = this.#offered.get(key);

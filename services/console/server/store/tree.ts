@@ -1,4 +1,4 @@
-/** Keys as a tree, and the search in their names. */
+/** Lists keys as a tree of folders, and searches key names. */
 import { after } from '../../../../shared/base/bytes.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { isTooLarge, spanOf } from '../../../../shared/client/store/keys.ts';
@@ -12,24 +12,27 @@ import { isLimitedIn, readableParts } from './reader.ts';
 import type { Reader } from './reader.ts';
 
 export const PAGE_ROWS = 50;
-/** Keys that a search reads at once, and before it waits to be told to go on. */
+/** A search reads `STEP_KEYS` keys per request, and stops after `SEARCH_KEYS` until the user asks for more. */
 const STEP_KEYS = 10_000;
 export const SEARCH_KEYS = 250_000;
-/** Keys that a seek reads for each row that the seek before it gave. */
+/** Each read asks for this many keys per row that the previous read produced. */
 const KEYS_PER_ROW = 4;
-/** After so many empty windows in a row, the next one is the whole range. */
+/** After more than this many exhausted windows in a row, the next read covers the whole remaining range. */
 const EMPTY_MAX = 3;
 
 type Wish = Omit<Finding, 'store'>;
 
-/** Reads the first keys from `key` on and below `rangeEnd`, without values. */
+/** Reads up to `limit` keys in [key, rangeEnd), without their values. */
 export type Seek = (
   key: Uint8Array,
   rangeEnd: Uint8Array,
   limit: number,
 ) => Promise<Pick<RangeResponse, 'kvs' | 'more' | 'count'>>;
 
-/** Reads what the learner has. A linearizable read must come first. */
+/**
+ * Returns a `Seek` that makes serializable reads. The caller must make a linearizable read first, so that the learner
+ * is up to date.
+ */
 export function seekOf(client: StoreClient, signal: AbortSignal): Seek {
   const seek: Seek = (key, rangeEnd, limit) =>
     read(client, { key, rangeEnd, limit: BigInt(limit), keysOnly: true, serializable: true }, { signal }).catch(
@@ -41,14 +44,14 @@ export function seekOf(client: StoreClient, signal: AbortSignal): Seek {
   return seek;
 }
 
-/** As `seekOf`, but the keys that the user may not read are left out. */
+/** Like `seekOf`, but skips keys that the user may not read. */
 function seekReadable(reader: Reader, signal: AbortSignal): Seek {
   const seek = seekOf(reader.client, signal);
   return async (key, rangeEnd, limit) => {
     const kvs: KeyValue[] = [];
     let count = 0n;
     for (const part of readableParts(reader, { key, rangeEnd })) {
-      // Once a key is left out, the remaining parts are only counted.
+      // Once the limit has cut off a key, only count the keys of the remaining ranges.
       const room = BigInt(kvs.length) < count ? 0 : limit - kvs.length;
       const answer = await seek(part.key, part.rangeEnd, Math.max(1, room));
       kvs.push(...answer.kvs.slice(0, room));
@@ -59,10 +62,11 @@ function seekReadable(reader: Reader, signal: AbortSignal): Seek {
 }
 
 /**
- * One page of a folder. A folder in it costs a seek, however many keys it has.
+ * Lists one page of a folder. Skipping a subfolder costs one read, however many keys it has.
  *
- * The API of etcd makes the store count all keys of a range, whatever the limit. So seeks do not ask for all the rest, but for a window:
- * the keys that begin as the last two rows do. It widens by a byte whenever it is used up.
+ * etcd's API makes the store count all keys in a range, whatever the limit. So each read covers only a window: the keys
+ * that share the common prefix of the last two rows. Whenever the window is exhausted, its prefix is shortened by one
+ * byte.
  */
 export async function listKeys(seek: Seek, wish: Wish): Promise<KeyPage> {
   const folder = keyBytes(wish.folder);
@@ -93,7 +97,7 @@ export async function listKeys(seek: Seek, wish: Wish): Promise<KeyPage> {
 
 interface Entry {
   readonly key: Uint8Array;
-  /** Undefined: a folder. */
+  /** The key's last revision. Undefined for a folder. */
   readonly revision?: number;
 }
 
@@ -127,7 +131,10 @@ function commonOf(a: Uint8Array, b: Uint8Array): Uint8Array {
   return a.subarray(0, length);
 }
 
-/** Tells how far it has come after each step. It ends with a full page, with the last key, or after `SEARCH_KEYS`. */
+/**
+ * Searches key names, and yields the progress after each read. Stops at a full page, at the last key, or after
+ * `SEARCH_KEYS` keys.
+ */
 export async function* searchKeys(seek: Seek, wish: Wish): AsyncGenerator<Search> {
   const [folder, part] = [keyBytes(wish.folder), keyBytes(wish.find)];
   const rows: KeyRow[] = [];
@@ -156,7 +163,10 @@ export function followKeys(reader: Reader, wish: Finding, signal: AbortSignal): 
   return live({ stamp: () => revisionAt(reader, prefix, signal), look }, signal);
 }
 
-/** The first search reports its progress. It is repeated when the store changes, and then only its result is sent. */
+/**
+ * Yields the progress of the first search. Whenever the store changes, it searches again and yields only the final
+ * result.
+ */
 export async function* followSearch(reader: Reader, wish: Finding, signal: AbortSignal): AsyncGenerator<Search> {
   const folder = keyBytes(wish.folder);
   const isLimited = isLimitedIn(reader, spanOf(folder, true));

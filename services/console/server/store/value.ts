@@ -1,4 +1,4 @@
-/** A value in the forms that suit it. */
+/** Formats a value for display (as a Kubernetes object, JSON, text or hex), and for editing. */
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { SynodError } from '../../../../shared/base/errors.ts';
@@ -10,14 +10,17 @@ import type { Draft, Field, Form, Version } from '../../api/store.ts';
 import { bufferOf } from './bytes.ts';
 import { kubernetesOf } from './kubernetes.ts';
 
-/** About so many characters are shown. */
+/** The maximum number of characters shown of a text or JSON value. */
 const SHOWN_MAX = 65_536;
 const HEX_BYTES_MAX = 8_192;
 const ROW_BYTES = 16;
-/** A value with more of `[`, `{` and `,` is not shown as JSON: a million parts take most of a second to parse and to list. */
+/**
+ * A value with more `[`, `{` and `,` characters than this is not shown as JSON, because a million of them take most of
+ * a second to parse and format.
+ */
 const PARTS_MAX = 50_000;
 
-/** In the form that is wanted if it suits the value, and otherwise in the best one. */
+/** Formats a value in the `wanted` form if that suits it, and otherwise in the best form. */
 export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
   const value = bufferOf(kv.value);
   const text = isUtf8(value) ? value.toString() : undefined;
@@ -47,7 +50,7 @@ export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
   };
 }
 
-/** Only objects and arrays. */
+/** Whether the text is a JSON object or array that is small enough to format. */
 function isJson(text: string): boolean {
   try {
     return /^\s*[[{]/.test(text) && hasFewParts(text) && JSON.parse(text) !== undefined;
@@ -66,7 +69,10 @@ function cut(whole: string): Pick<Version, 'text' | 'isCut'> {
   return { text: whole.slice(0, SHOWN_MAX), isCut: whole.length > SHOWN_MAX };
 }
 
-/** Token by token: parsing would round large numbers, and drop repeated names. It stops once there is too much to show. */
+/**
+ * Indents JSON token by token, because parsing it would round large numbers and drop duplicate keys. Stops once the
+ * output exceeds `SHOWN_MAX`.
+ */
 function indented(json: string): string {
   let [text, depth] = ['', 0];
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g)) {
@@ -102,7 +108,10 @@ function dumpOf(value: Buffer): string {
   return lines.join('\n');
 }
 
-/** In hex unless a text field gives back every byte. */
+/**
+ * Returns the editable form of a value: text if a browser's text field would preserve every byte, and hex otherwise.
+ * Undefined if the value is too large.
+ */
 function draftOf(value: Buffer, text: string | undefined): Draft | undefined {
   if (text !== undefined && (!text.includes('\r') || isCrlf(text))) {
     const lines = text.replaceAll('\r', '');
